@@ -34,5 +34,5 @@ pub fn join_token(data: &[u8]) {
 
 /// With and without a CA.
 pub fn join_token_samples() -> Vec<Vec<u8>> {
-    [None, Some(&Fingerprint::of(b"ca"))].map(|ca| token::new("secret", ca).into()).into()
+    [None, Some(&Fingerprint::of(b"ca").into())].map(|ca| token::new("secret", ca).into()).into()
 }

@@ -147,6 +147,7 @@ pub const ALL: &[Target] = &[
         run: Quiet(libvirt_core::fuzz::fuzz_daemon),
         samples: libvirt_core::fuzz::samples,
     },
+    Target { name: "backup_files", run: Quiet(backup_core::fuzz), samples: backup_core::fuzz_samples },
     Target { name: "s3_parsers", run: Quiet(s3_core::fuzz::fuzz_parsers), samples: s3_core::fuzz::samples },
     Target {
         name: "iscsi_login",

@@ -118,6 +118,17 @@ impl Text {
     pub fn escaped(&self) -> Result<String, Errno> {
         self.bytes().map(runtime::escaped::from_bytes)
     }
+    /// So many texts, one behind the other.
+    pub fn row(&self, count: usize) -> Result<Vec<String>, Errno> {
+        let mut at = Text(self.0);
+        (0..count).map(|_| at.take()).collect()
+    }
+    fn take(&mut self) -> Result<String, Errno> {
+        let text = self.str()?.to_owned();
+        // SAFETY: the text ends with its zero, so this is at most one byte past it.
+        self.0 = unsafe { self.0.add(text.len() + 1) };
+        Ok(text)
+    }
     /// The first bytes of a key that may have zeros in it.
     pub fn key(&self, len: usize) -> Result<&[u8], Errno> {
         array(self.0.cast(), len)
@@ -133,19 +144,12 @@ impl Dict {
     /// The pairs. What is not UTF-8 is EINVAL.
     pub fn pairs(&self) -> Result<BTreeMap<String, String>, Errno> {
         let (mut at, mut pairs) = (Text(self.0), BTreeMap::new());
-        let mut next = || -> Result<String, Errno> {
-            let text = at.str()?.to_owned();
-            let end = text.len() + 1;
-            // SAFETY: the caller gave another text behind the zero, as the first empty key was not yet there.
-            at = Text(unsafe { at.0.add(end) });
-            Ok(text)
-        };
         loop {
-            let key = next()?;
+            let key = at.take()?;
             if key.is_empty() {
                 return Ok(pairs);
             }
-            pairs.insert(key, next()?);
+            pairs.insert(key, at.take()?);
         }
     }
 }

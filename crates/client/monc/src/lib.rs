@@ -8,9 +8,11 @@ mod commander;
 pub mod conf;
 mod link;
 mod maps;
+mod service;
 mod teller;
 
 pub use commander::{Answer, Commander, CommanderError, Login, Request};
 pub use link::{LinkEvent, Modes, MonLink};
 pub use maps::Maps;
+pub use service::Service;
 pub use teller::{Teller, failed};

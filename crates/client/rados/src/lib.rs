@@ -19,6 +19,7 @@ mod conf;
 mod local;
 mod resident;
 mod show;
+mod teller;
 
 pub use cluster::Cluster;
 pub use conf::{Conf, ConfError, take_options};

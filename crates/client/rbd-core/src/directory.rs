@@ -3,9 +3,10 @@
 //! Each step of a change leaves something that can be continued: an image whose removal was interrupted is
 //! still listed, and removing it again ends well.
 
-use crate::header::{Header, Rbd, input};
+use crate::header::{Header, Rbd, Snap, input};
 use crate::layout::{Layout, ORDERS};
 use crate::migration::spec::Spec;
+use crate::mirror::pool as mirroring;
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::{Image, Open};
@@ -17,7 +18,7 @@ use messages::OsdFlags;
 use rados_core::{Host, Op, Pool, Rados};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::rbd::{TrashImage, feature, object_state};
+use types::rbd::{TrashImage, feature, object_state, snap_ns};
 use types::{Errno, PoolId, Utime};
 
 pub use crate::ids::{id_of, name_of};
@@ -47,6 +48,8 @@ pub(crate) mod state {
 
 /// Sources of images in the trash: a user, and a user who removed the last clone.
 const BY_USERS: &[u8] = &[0, 4];
+/// A mirror daemon has discarded its copy.
+pub(crate) const TRASHED_BY_MIRRORING: u8 = 1;
 /// The source of a migration waits there, too.
 pub(crate) const TRASHED_BY_MIGRATION: u8 = 2;
 
@@ -368,7 +371,10 @@ async fn remove_content<R: Host, P: GoOn>(
     if header.migration.is_some() {
         return Err(Errno::EBUSY);
     }
-    if !header.snaps.is_empty() {
+    let stays = |Snap { info, .. }: &Snap| {
+        info.child_count > 0 || ![snap_ns::MIRROR, snap_ns::TRASH].contains(&info.namespace.kind)
+    };
+    if header.snaps.values().any(stays) {
         // A user who may not remove the image hears that first. This write cannot succeed.
         let probe = Op::write().assert_exists().create(true);
         let trying = Pool { flags: pool.flags | OsdFlags::FULL_TRY, ..pool.clone() };
@@ -377,8 +383,13 @@ async fn remove_content<R: Host, P: GoOn>(
             _ => Err(Errno::ENOTEMPTY),
         };
     }
-    if !pool.watchers(names::header(id)).await?.is_empty() {
-        return Err(Errno::EBUSY);
+    let watchers = pool.watchers(names::header(id)).await?;
+    if !watchers.is_empty() {
+        let daemons = mirroring::daemons(pool).await?;
+        watchers.iter().try_for_each(|watcher| daemons.get(&watcher.name).map(drop).ok_or(Errno::EBUSY))?;
+    }
+    if !header.snaps.is_empty() || header.has(feature::NON_PRIMARY) {
+        end_mirroring(pool, id).await?;
     }
     let image = match Image::open_id(pool, id, &Open::default()).await {
         // Its parent is gone: the clone was never on the parent's list, or an earlier removal took it off.
@@ -388,9 +399,30 @@ async fn remove_content<R: Host, P: GoOn>(
         }
         image => image?,
     };
-    let removed = image.remove_data(progress).await;
+    let removed = async {
+        let _operating = image.operate();
+        image.remove_user_snaps(|_| false).await?;
+        image.remove_mirror_snaps(|_| true).await?;
+        image.remove_data(progress).await
+    };
+    let removed = removed.await;
     image.close().await?;
     removed
+}
+
+/// Peers remove their copies of an image that goes. EROFS for a copy itself: its daemon would make it again.
+async fn end_mirroring<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
+    let mirror = match mirroring::image(pool, id).await {
+        Ok(Some(mirror)) => mirror,
+        Ok(None) | Err(Errno::EPERM) => return Ok(()),
+        Err(e) => return Err(e),
+    };
+    match Header::load(pool, id, true).await?.features {
+        // Only the journal knows which side this is.
+        _ if !mirror.is_by_snapshots() => Err(Errno::EOPNOTSUPP),
+        features if features & feature::NON_PRIMARY != 0 => Err(Errno::EROFS),
+        _ => mirroring::remove_image(pool, id, &mirror).await,
+    }
 }
 
 impl<R: Host> Image<R> {
@@ -467,6 +499,7 @@ pub async fn trash_move_as<R: Rados>(
     label: &str,
     delay: Duration,
 ) -> Result<(), Errno> {
+    end_mirroring(pool, id).await?;
     trash_move_by(BY_USERS[0], pool, name, id, label, delay).await
 }
 

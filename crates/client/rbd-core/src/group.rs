@@ -361,6 +361,23 @@ async fn all_alone<R: Host>(images: &[Image<R>]) -> Result<Vec<Alone<'_>>, Errno
     Ok(alone)
 }
 
+/// Takes a plain snapshot of each of these images at one moment, without a group. After an error some may
+/// have it.
+pub async fn snap_together<R: Host>(images: &[Image<R>], name: &str) -> Result<(), Errno> {
+    if let [image] = images {
+        return image.snap_create(name).await;
+    }
+    let alone = all_alone(images).await?;
+    for image in images {
+        image.take_snap_alone(name, &SnapNamespace::default()).await?;
+    }
+    drop(alone);
+    for image in images {
+        image.tell_update().await;
+    }
+    Ok(())
+}
+
 /// Takes a snapshot of all images of a group at one moment.
 pub async fn snap_create<R: Host>(pool: &Pool<R>, group: &str, name: &str) -> Result<(), Errno> {
     let members = members(pool, group).await?;

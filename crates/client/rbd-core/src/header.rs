@@ -216,7 +216,10 @@ impl Header {
     }
     /// A snapshot by its name.
     pub fn snap_named(&self, name: &str, namespace: &SnapNamespace) -> Result<&Snap, Errno> {
-        let is_it = |s: &&Snap| s.info.name == name && s.info.namespace == *namespace;
+        // A mirror snapshot's fields change, and its name is unique.
+        let is_same =
+            |own: &SnapNamespace| own == namespace || [own.kind, namespace.kind] == [snap_ns::MIRROR; 2];
+        let is_it = |s: &&Snap| s.info.name == name && is_same(&s.info.namespace);
         self.snaps.values().find(is_it).ok_or(Errno::ENOENT)
     }
     /// A user's snapshot by its name.

@@ -9,9 +9,9 @@
 
 use crate::header::Header;
 use crate::held::Cache;
-use crate::state::{Image, Inner, Migrating, ObjectMap, Open, Ownership};
+use crate::state::{Access, Image, Inner, Migrating, ObjectMap, Open, Ownership};
 use crate::sync::{Alone, Boxed, Flights, Gate, Pass, Signal, all};
-use crate::{ids, names};
+use crate::{ids, mirror, names};
 use rados_core::{Follower, Host, Note, Pool, WatchEvent, Watched};
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -28,9 +28,10 @@ const KNOWN: u64 = feature::LAYERING
     | feature::DEEP_FLATTEN
     | feature::DATA_POOL
     | feature::OPERATIONS
-    | feature::MIGRATING;
+    | feature::MIGRATING
+    | feature::NON_PRIMARY;
 /// Features without which the bytes cannot even be read.
-const KNOWN_TO_READ: u64 = KNOWN | feature::JOURNALING | feature::NON_PRIMARY;
+const KNOWN_TO_READ: u64 = KNOWN | feature::JOURNALING;
 /// Between two attempts to watch an image again.
 const WATCH_AGAIN: Duration = Duration::from_secs(1);
 
@@ -108,6 +109,7 @@ impl<R: Host> Image<R> {
             id: id.to_owned(),
             name: RefCell::new(name),
             read_only,
+            access: Cell::new(Access::User),
             snap: Cell::new(snap),
             data: RefCell::new(pool.clone()),
             header: RefCell::new(header),
@@ -344,6 +346,17 @@ impl<R: Host> Image<R> {
         self.0.header.borrow().has(feature::EXCLUSIVE_LOCK)
     }
 
+    /// False where the side of a mirrored image forbids this client's changes.
+    fn is_open_side(&self, for_bytes: bool) -> bool {
+        let header = self.0.header.borrow();
+        let is_copy = header.has(feature::NON_PRIMARY);
+        match self.0.access.get() {
+            Access::User => !is_copy,
+            Access::Operator => !is_copy || !for_bytes,
+            Access::Replayer => is_copy && !mirror::is_being_promoted(&header),
+        }
+    }
+
     /// Waits until a read can go: the newest header is there.
     pub(crate) async fn reading(&self) -> Result<Pass<'_>, Errno> {
         loop {
@@ -361,6 +374,9 @@ impl<R: Host> Image<R> {
         }
         loop {
             let pass = self.reading().await?;
+            if !self.is_open_side(true) {
+                return Err(Errno::EROFS);
+            }
             if !self.needs_lock() || self.0.owner.is_held() {
                 return Ok(pass);
             }
@@ -370,15 +386,15 @@ impl<R: Host> Image<R> {
     }
     /// True when a write needs neither the lock nor another answer before it.
     pub(crate) fn may_write_now(&self) -> bool {
-        !self.is_read_only() && (!self.needs_lock() || self.0.owner.is_held())
+        !self.is_read_only() && self.is_open_side(true) && (!self.needs_lock() || self.0.owner.is_held())
     }
     /// Gets the lock. EROFS when somebody has it by hand: that may last for ever.
     pub(crate) async fn own(&self) -> Result<(), Errno> {
         self.acquire().await.map_err(|e| if e == Errno::EBUSY { Errno::EROFS } else { e })
     }
-    /// EROFS for an image that was opened to be read.
+    /// EROFS for an image that was opened to be read, and for a mirrored one that is not primary.
     pub(crate) fn check_writable(&self) -> Result<(), Errno> {
-        if self.0.read_only { Err(Errno::EROFS) } else { Ok(()) }
+        if self.0.read_only || !self.is_open_side(false) { Err(Errno::EROFS) } else { Ok(()) }
     }
     /// Waits until nothing else is done with the image, and this client may change its bytes.
     pub(crate) async fn alone(&self) -> Result<Alone<'_>, Errno> {
@@ -386,13 +402,14 @@ impl<R: Host> Image<R> {
     }
     /// The same for its description only. That may be changed even while a snapshot is read.
     pub(crate) async fn alone_with_header(&self) -> Result<Alone<'_>, Errno> {
-        self.check_writable()?;
         loop {
             self.refresh().await?;
+            self.check_writable()?;
             let alone = self.0.io.enter_alone().await;
             if !self.is_current() {
                 continue;
             }
+            self.check_writable()?;
             if !self.needs_lock() || self.0.owner.is_held() {
                 return Ok(alone);
             }

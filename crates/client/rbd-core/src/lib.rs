@@ -6,7 +6,7 @@
 //!
 //! [`Image`] is an open image; [`directory`] has the images of a pool.
 //!
-//! Not here: journals and mirroring. Each write is durable when it is answered, unless the image is opened
+//! Not here: journals. Each write is durable when it is answered, unless the image is opened
 //! with a cache.
 
 #![forbid(unsafe_code)]
@@ -30,7 +30,7 @@ mod lock;
 mod locks;
 pub mod metadata;
 pub mod migration;
-mod mirror;
+pub mod mirror;
 pub mod names;
 pub mod notify;
 mod object_map;
@@ -40,6 +40,7 @@ pub mod overrides;
 mod quick;
 pub mod read;
 mod rebuild;
+mod refusal;
 pub mod removal;
 mod resize;
 mod settings;

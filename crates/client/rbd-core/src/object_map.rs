@@ -310,11 +310,20 @@ impl<R: Host> Image<R> {
         if !self.header().has(feature::OBJECT_MAP) {
             return Ok(());
         }
-        let pool = &self.0.pool;
-        let written = match pool.read(names::object_map(&self.0.id, snap), 0, 0).await {
-            Ok(all) => pool.write_full(self.map_name(), all).await,
-            Err(e) => Err(e),
+        let (pool, changed) = (&self.0.pool, self.fast_diff(snap).await.ok().flatten().unwrap_or_default());
+        let written = async {
+            let loaded =
+                pool.call(names::object_map(&self.0.id, snap), "rbd", "object_map_load", &[]).await?;
+            let mut bits = BitVector::decode(&loaded).map_err(|_| Errno::EIO)?;
+            // What has changed since the snapshot now differs from the later ones.
+            for (object, change) in (0..bits.count).zip(changed) {
+                if change.is_some() && bits.get(object) == CLEAN {
+                    bits.set(object, EXISTS);
+                }
+            }
+            pool.call_write(self.map_name(), "rbd", "object_map_save", &bits.encode(true)).await
         };
+        let written = written.await;
         if written.is_err() {
             self.distrust_map().await?;
         }

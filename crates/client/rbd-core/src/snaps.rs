@@ -26,16 +26,23 @@ impl<R: Host> Image<R> {
         if self.header().snap_named(name, namespace).is_ok() {
             return Err(Errno::EEXIST);
         }
+        self.quiesced(async || self.take_snap_alone(name, namespace).await).await.map(drop)
+    }
+
+    /// Takes a snapshot by `take` while the image's users are at rest, and nothing else is done with it.
+    pub(crate) async fn quiesced(
+        &self,
+        take: impl AsyncFnOnce() -> Result<SnapId, Errno>,
+    ) -> Result<SnapId, Errno> {
         let rest = self.quiesce().await?;
-        let take = async || {
-            let _alone = self.alone_with_header().await?;
-            self.take_snap_alone(name, namespace).await
+        let done = match self.alone_with_header().await {
+            Ok(_alone) => take().await,
+            Err(e) => Err(e),
         };
-        let done = take().await;
         self.tell(News::Unquiesce(rest));
-        done?;
+        let id = done?;
         self.tell_update().await;
-        Ok(())
+        Ok(id)
     }
 
     /// Lets file systems and the like come to rest. An error when one of them cannot.
@@ -67,6 +74,7 @@ impl<R: Host> Image<R> {
             match self.0.pool.operate(self.header_name(), add).await {
                 Ok(_) => {
                     self.snap_map(id).await?;
+                    self.complete_original(id, namespace).await?;
                     self.reload().await?;
                     return Ok(id);
                 }
@@ -108,7 +116,9 @@ impl<R: Host> Image<R> {
             }
             let oid = self.header_name();
             let mut has_clones = snap.info.child_count > 0;
-            if has_clones {
+            // A peer that is reading the snapshot must see its end before its bytes go.
+            let may_be_read = snap.info.namespace.kind == snap_ns::USER && !header.mirror_snaps().is_empty();
+            if has_clones || may_be_read {
                 if snap.info.namespace.kind == snap_ns::TRASH {
                     return Err(Errno::EBUSY);
                 }
@@ -119,6 +129,9 @@ impl<R: Host> Image<R> {
                 has_clones = self.header().snap(id).map_or(true, |s| s.info.child_count > 0);
             }
             if !has_clones {
+                if snap.info.namespace.kind == snap_ns::MIRROR {
+                    self.remove_mirror_settings(id).await?;
+                }
                 self.unsnap_map(id).await?;
                 let data = self.0.data.borrow().clone();
                 data.remove_snap_id(id).await?;
@@ -131,6 +144,21 @@ impl<R: Host> Image<R> {
             }
         }
         self.tell_update().await;
+        Ok(())
+    }
+
+    /// Removes the users' snapshots that `goes` picks, protected or not, and those that a crash left in the
+    /// trash.
+    pub(crate) async fn remove_user_snaps(&self, goes: impl Fn(SnapId) -> bool) -> Result<(), Errno> {
+        for Snap { info, protection, .. } in self.header().snaps.values() {
+            match info.namespace.kind {
+                snap_ns::TRASH if info.child_count == 0 => {}
+                snap_ns::USER if goes(info.id) && *protection == protection::UNPROTECTED => {}
+                snap_ns::USER if goes(info.id) => self.snap_unprotect(&info.name).await?,
+                _ => continue,
+            }
+            self.snap_remove(info.id).await?;
+        }
         Ok(())
     }
 

@@ -31,6 +31,17 @@ pub struct Open {
     pub cache: bool,
 }
 
+/// Who has a mirrored image open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// It changes the primary image only.
+    User,
+    /// It changes sides or removes the image, and writes no bytes of its own.
+    Operator,
+    /// It changes a copy only, and stops when a promotion begins.
+    Replayer,
+}
+
 /// See the module's documentation. Cloning clones the handle.
 pub struct Image<R: Host>(pub(crate) Rc<Inner<R>>);
 
@@ -68,6 +79,7 @@ pub(crate) struct Inner<R: Host> {
     pub id: String,
     pub name: RefCell<String>,
     pub read_only: bool,
+    pub access: Cell<Access>,
     pub snap: Cell<SnapId>,
     pub header: RefCell<Rc<Header>>,
     /// The data objects: with the snapshot that is read, and those that writes respect.

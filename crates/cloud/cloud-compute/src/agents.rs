@@ -25,8 +25,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request("A host's name has letters, digits, dots and dashes.").into());
     }
     let secret: String = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
-    let ca = state.tls().map(|tls| &tls.cas.fingerprint);
-    let secret = token::new(&secret, ca);
+    let ca = state.tls_roots().map(|roots| roots.pins());
+    let secret = token::new(&secret, ca.as_ref());
     let all = &mut state.compute;
     let host = match all.hosts.get(&name).cloned() {
         Some(old) => Host { secret: token::hash(&secret), ..old },
@@ -65,7 +65,8 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     }
     // A request that has waited may be one of a process that has been rolled back since.
     if ctx.is_new {
-        ctx.here.announced.hear_agent(&host.name, reads);
+        let pins = ctx.request.header(tls_core::OFFER_HEADER).and_then(|pins| pins.parse().ok());
+        ctx.here.announced.hear_agent(&host.name, reads, pins);
     }
     Ok(host.clone())
 }

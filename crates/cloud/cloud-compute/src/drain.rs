@@ -55,6 +55,16 @@ pub fn enable(ctx: &Ctx<'_>, state: &mut State, host: &str) -> Result<(), Fault>
     set_enabled(state, host, true, When::from(ctx.now)).map(drop)
 }
 
+/// `None` while a host is down or fenced. Else true if a drain is why it is disabled.
+pub fn is_back_from_drain(state: &State, name: &str) -> Option<bool> {
+    let host = state
+        .compute
+        .hosts
+        .get(name)
+        .filter(|host| host.is_up() && state.compute.fences.get(name).is_none())?;
+    Some(!host.enabled && host.disabled_reason.as_deref() == Some(REASON))
+}
+
 /// Begins to move a server, or says why not.
 fn begin(ctx: &Ctx<'_>, state: &mut State, host: &Host, s: Server) -> DrainProgress {
     let begun = match s.vm_state {

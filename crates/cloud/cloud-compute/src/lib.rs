@@ -69,6 +69,7 @@ mod resize;
 mod routes;
 mod servers;
 mod snapshots;
+mod steward;
 mod tasks;
 mod tls;
 mod usage;
@@ -77,7 +78,7 @@ mod view;
 
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FenceOrder, FileSystem, NewDisk};
 pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
-pub use drain::{DrainProgress, DrainReport, drain, enable};
+pub use drain::{DrainProgress, DrainReport, drain, enable, is_back_from_drain};
 pub use hardware::cpu::follow_cloud_conf;
 pub use hardware::{HostSettings, HostsReport};
 pub use house::keep_house;

@@ -7,7 +7,8 @@ use cloud_state::compute::Server;
 use cloud_state::storage::Location;
 use cloud_state::{Ctx, Halt, State};
 
-/// `GET /operator`: its rule says who may see the clusters and the log of changes. The shell reads those.
+/// `GET /operator`: its rule says who may see the clusters and the log of changes. The shell reads those, as
+/// it does the answer of `GET /operator/records`.
 pub fn admit(_: &Ctx<'_>, _: &State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
 }
@@ -32,4 +33,10 @@ pub fn images<'s>(
         .iter()
         .filter_map(|d| Some((d.target.as_str(), d.volume(), others::location(state, d)?)))
         .chain(rescue)
+}
+
+/// `DELETE /operator/members/{name}`.
+pub fn remove_member(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    state.members.begin_removal(&ctx.here.members, ctx.param("name"))?;
+    Ok(NoContent::EMPTY)
 }

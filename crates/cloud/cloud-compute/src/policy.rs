@@ -33,7 +33,9 @@ rules! {
     FORMAT_LEVEL_SHOW = "format-level:show", ADMIN;
     FORMAT_LEVEL_FINALIZE = "format-level:finalize", ADMIN;
     METRICS_SHOW = "metrics:show", ADMIN;
+    OPERATOR_BACKUP = "operator:backup", ADMIN;
     OPERATOR_SHOW = "operator:show", ADMIN;
+    OPERATOR_REMOVE_MEMBER = "operator:remove-member", ADMIN;
     HOSTS_DRAIN = "hosts:drain", ADMIN;
     TLS_SHOW = "tls:show", ADMIN;
     TLS_UPDATE = "tls:update", ADMIN;

@@ -63,10 +63,23 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/metrics", rule::METRICS_SHOW, crate::metrics::admit),
     // The operator's web pages.
     route!(Get, "/operator", rule::OPERATOR_SHOW, crate::operator::admit),
+    route!(Get as Leader, "/operator/health", rule::OPERATOR_SHOW, crate::steward::health),
+    route!(Get, "/operator/disks", rule::OPERATOR_BACKUP, crate::steward::inventory),
+    route!(Get, "/operator/records", rule::OPERATOR_BACKUP, crate::operator::admit),
+    route!(
+        Post as Leader,
+        "/operator/servers/{server_id}/freeze",
+        rule::OPERATOR_BACKUP,
+        crate::steward::freeze
+    ),
+    route!(Post as Leader, "/operator/servers/{server_id}/thaw", rule::OPERATOR_BACKUP, crate::steward::thaw),
     route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, crate::operator::drain),
+    route!(Delete, "/operator/members/{name}", rule::OPERATOR_REMOVE_MEMBER, crate::operator::remove_member),
+    route!(Get as Leader, "/servers/{server_id}/usage", rule::SERVERS, diagnostics::usage),
     // TLS.
     get("/tls", rule::TLS_SHOW, tls::show),
     put("/tls", rule::TLS_UPDATE, tls::update),
+    route!(Post, "/tls/cas", rule::TLS_UPDATE, tls::replace_cas),
     // Servers.
     route!(Get, "/v2.1/servers", rule::SERVERS, lists::list),
     route!(Post, "/v2.1/servers", rule::SERVERS_CREATE, create::create),

@@ -1,14 +1,16 @@
 //! The cloud's TLS: its settings, and what agents need of it. The paths are loligo's own.
 
 use crate::agents;
-use cloud_state::compute::TlsSettings;
+use cloud_api::NoContent;
+use cloud_api::compute::operator::{CaStep, ReplaceCas};
+use cloud_state::compute::{OtherCas, TlsSettings};
 use cloud_state::{Ctx, Done, Halt, Reply, State, Work};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use serde_json::json;
-use tls_core::api::{Proof, Update};
+use tls_core::api::{Proof, Status, Update};
 use tls_core::work::{Output, Work as TlsWork};
-use tls_core::{Mode, is_server_name, token};
+use tls_core::{Authorities, Mode, is_server_name, token};
 
 /// Extra names in a member's certificate.
 const NAMES_MAX: usize = 32;
@@ -30,7 +32,49 @@ fn run(ctx: &Ctx<'_>, work: TlsWork) -> Result<Output, Halt> {
 
 /// `GET /tls`.
 pub fn show(_: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json!(state.tls().map(TlsSettings::status).unwrap_or_default())))
+    let status = state.tls().map(|settings| Status {
+        mode: settings.mode,
+        ca: state.tls_roots(),
+        names: settings.names.clone(),
+        certificate: settings.certificate.as_ref().map(|checked| checked.validity.clone()),
+    });
+    Ok(Answer::json(200, &json!(status.unwrap_or_default())))
+}
+
+fn new_cas(ctx: &Ctx<'_>) -> Result<Authorities, Halt> {
+    let Output::Cas(cas) = run(ctx, TlsWork::CreateCas)? else { unreachable!("a result fits its work") };
+    Ok(cas)
+}
+
+/// `POST /tls/cas`.
+pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result<NoContent, Halt> {
+    let mut settings = enabled(state)?.clone();
+    state.check_level(CloudLevel::V3, "new CAs")?;
+    let all = &mut state.compute;
+    let other = all.other_cas.iter().next().cloned();
+    match (body.step, other) {
+        (CaStep::Prepare, None) => all.other_cas.put(OtherCas { cas: new_cas(ctx)?, is_former: false }),
+        (CaStep::Switch, Some(OtherCas { cas, is_former: false })) => {
+            let late =
+                all.hosts.iter().find(|host| !ctx.here.announced.accepts(&host.name, &cas.fingerprint));
+            if let Some(host) = late.filter(|_| body.force != Some(true)) {
+                let says = format!(
+                    "The agent of {} does not know the new CA yet, and would be shut out.",
+                    host.name
+                );
+                return Err(Fault::conflict(says).into());
+            }
+            all.other_cas.put(OtherCas { cas: std::mem::replace(&mut settings.cas, cas), is_former: true });
+            all.tls.put(settings);
+        }
+        (CaStep::Switch, None) => return Err(Fault::bad_request("No new CAs are prepared.").into()),
+        (CaStep::Forget, Some(OtherCas { is_former: false, .. })) => {
+            return Err(Fault::bad_request("The new CAs are not in use yet.").into());
+        }
+        (CaStep::Forget, _) => all.other_cas.remove_all(|_| true),
+        (CaStep::Prepare | CaStep::Switch, Some(_)) => {}
+    }
+    Ok(NoContent::EMPTY)
 }
 
 /// `PUT /tls`. The first one makes the CAs.
@@ -54,10 +98,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.check_level(CloudLevel::V2, "TLS")?;
     let mut settings = match (state.tls(), update.mode) {
         (Some(old), mode) => TlsSettings { mode: mode.unwrap_or(old.mode), ..old.clone() },
-        (None, Some(mode)) => match run(ctx, TlsWork::CreateCas)? {
-            Output::Cas(cas) => TlsSettings::new(mode, cas),
-            _ => unreachable!("a result fits its work"),
-        },
+        (None, Some(mode)) => TlsSettings::new(mode, new_cas(ctx)?),
         (None, None) => return Err(Fault::conflict("The cloud has no TLS yet: `loligo tls enable`.").into()),
     };
     settings.names = update.names.unwrap_or(settings.names);

@@ -9,7 +9,7 @@
 
 use crate::jobs::{self, Jobs, Turn};
 use crate::limits::{self, RateLimiter};
-use crate::members::{self, MemberId, Membership};
+use crate::members::{self, MemberId, Membership, Secrets};
 use crate::waiters::Waiters;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
@@ -193,13 +193,15 @@ impl Cloud {
     pub fn load(
         mut keys: Stored,
         own: MemberId,
-        secret: &[u8; 32],
+        secret: impl Into<Secrets>,
         options: Options,
         key: [u8; 32],
     ) -> Cloud {
-        let vault = Vault::new(secret);
-        let state = State::take(&vault, &mut keys);
-        let mut here = Here::new(own, options, key);
+        let secrets = secret.into();
+        let state = State::take(&Vault::new(&secrets), &mut keys);
+        let secrets = members::secret::newer(&state.members, &secrets).cloned().unwrap_or(secrets);
+        let vault = Vault::new(&secrets);
+        let mut here = Here::new(own, secrets, options, key);
         here.generations = state.generations(None);
         Cloud {
             membership: Membership::of(&state.members),
@@ -718,6 +720,9 @@ impl Cloud {
 
     /// The program and, at the leader, the log follow the members' records.
     fn follow_members(&mut self, out: &mut Out) {
+        if let Some(secrets) = members::secret::newer(&self.state.members, &self.here.secrets) {
+            (self.vault, self.here.secrets) = (Vault::new(secrets), secrets.clone());
+        }
         let membership = Membership::of(&self.state.members);
         if membership != self.membership {
             self.membership = membership.clone();
@@ -726,12 +731,14 @@ impl Cloud {
         if self.quorum.leads {
             let leaving = members::reconcile(&self.here.members, &self.state.members, &mut self.next.members);
             out.extend(leaving.into_iter().map(Effect::Expel));
+            members::secret::advance(&self.here.members, &self.state.members, &mut self.next);
         }
     }
 
     fn tick(&mut self, now: Utime, dice: [u8; 32], out: &mut Out) {
         if self.quorum.leads && self.can_serve() {
             identity::keep_house(&mut self.next.identity, &self.here.options, now, dice);
+            members::secret::keep_house(&mut self.next, now);
             compute::follow_cloud_conf(&mut self.next, self.here.options.cpu.as_ref());
             compute::keep_house(&mut self.next, &self.here.hosts, self.here.options.host_failure, now);
         }

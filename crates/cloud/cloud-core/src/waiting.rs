@@ -53,6 +53,7 @@ const ALL_MAX: usize = 200;
 fn owner(work: &Work) -> Option<&String> {
     match work {
         Work::Check { who, .. } | Work::Tls(tls_core::work::Work::KeyPair { user: who, .. }) => Some(who),
+        Work::OpenId(provider, _) => Some(&provider.issuer),
         _ => None,
     }
 }

@@ -3,6 +3,7 @@
 //! Ring 2. Its records, tokens and callers are in [`cloud_state::identity`].
 //! - `routes`: paths with their rules. `policy`: the rules. `first`: the records of a new cloud.
 //! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
+//! - `factors`, `enroll`: TOTP. `openid`: single sign-on.
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
 //!   each kind of thing. `lists`: their filters and pages.
 //! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
@@ -10,12 +11,15 @@
 mod catalog;
 mod credentials;
 mod ec2;
+mod enroll;
+mod factors;
 mod first;
 mod grants;
 mod groups;
 mod limits;
 mod lists;
 mod login;
+mod openid;
 mod passwords;
 mod policy;
 mod projects;
@@ -26,6 +30,7 @@ mod trusts;
 mod user_credentials;
 mod users;
 
+pub use cloud_state::identity::{Provider, Question};
 pub use first::{First, begin, keep_house, register};
 pub use passwords::nobodys;
 pub use tokens::authenticate;

@@ -1,9 +1,10 @@
-//! `POST /v3/auth/tokens`: from a password, a token or an application credential to a token.
+//! `POST /v3/auth/tokens`: from a password, a passcode, a token or an application credential to a token.
 //!
 //! A wrong user, password or scope gets the same 401. A token that cannot be read gets 404. A login
 //! changes nothing that is replicated, so any member can do it. Only a trust that counts its uses needs the
 //! leader.
 
+use crate::factors::{self, TOTP};
 use crate::passwords::{is_expired, is_right};
 use crate::tokens::token_json;
 use base64::Engine;
@@ -16,13 +17,14 @@ use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, Password, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use subtle::ConstantTimeEq;
 
 /// Longest name, id or password that is looked at.
 const TEXT_MAX: usize = 4096;
 
 /// Somebody who proved to be a user.
-struct Proven {
+pub struct Proven {
     user: String,
     methods: Vec<String>,
     /// No token lives longer than the one that it was got with.
@@ -31,6 +33,20 @@ struct Proven {
     /// The one place that may be entered so.
     only: Option<Scope>,
     credential: Option<String>,
+}
+
+impl Proven {
+    /// By one method, without bounds.
+    pub fn by(user: String, method: &str) -> Proven {
+        Proven {
+            user,
+            methods: vec![method.to_owned()],
+            until: None,
+            parent: None,
+            only: None,
+            credential: None,
+        }
+    }
 }
 
 fn expecting(what: &str, place: &str) -> Fault {
@@ -82,8 +98,7 @@ fn by_password(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Ha
         let says = format!("The password is expired and needs to be changed for user: {}.", user.id);
         return Err(Fault::new(401, says).into());
     }
-    let methods = vec!["password".to_owned()];
-    Ok(Proven { user: user.id.clone(), methods, until: None, parent: None, only: None, credential: None })
+    Ok(Proven::by(user.id.clone(), "password"))
 }
 
 fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
@@ -224,7 +239,7 @@ pub fn counting(ctx: &Ctx<'_>, state: &State) -> Option<Run> {
     counted_trust(ctx, state)?;
     Some(Run::Change(|ctx, state| {
         let answer = login(ctx, state)?;
-        if let Some(trust) = counted_trust(ctx, state).cloned() {
+        if let Some(trust) = counted_trust(ctx, state).filter(|_| answer.status == 201).cloned() {
             let remaining_uses = trust.remaining_uses.map(|uses| uses - 1);
             state.identity.trusts.put(Trust { remaining_uses, ..trust });
         }
@@ -232,25 +247,77 @@ pub fn counting(ctx: &Ctx<'_>, state: &State) -> Option<Run> {
     }))
 }
 
+/// A passcode is looked at only after another factor, unless it is a rule by itself. So no stranger uses up a
+/// user's tries.
+fn by_passcode(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, before: Option<Proven>) -> Result<Proven, Fault> {
+    let f = f.need_object(TOTP)?.need_object("user")?;
+    let passcode = f.need_text("passcode", 0..=TEXT_MAX)?;
+    let user = user(state, f)?.0.and_then(|user| state.identity.active_user(&user.id));
+    let is_due = |user: &&User| match &before {
+        Some(proven) => proven.user == user.id,
+        None => factors::rules(user).iter().any(|rule| rule == &[TOTP]),
+    };
+    let user = user.filter(is_due).ok_or_else(Fault::unauthorized)?;
+    factors::check_passcode(ctx, state, user, passcode)?;
+    Ok(match before {
+        Some(proven) => Proven { methods: [proven.methods, vec![TOTP.to_owned()]].concat(), ..proven },
+        None => Proven::by(user.id.clone(), TOTP),
+    })
+}
+
+/// Checks all methods of a login, and adds those of its receipt.
+fn prove(ctx: &Ctx<'_>, state: &State, identity: Fields<'_>) -> Result<Proven, Halt> {
+    let methods = identity.list("methods", 8)?.ok_or_else(|| expecting("methods", "identity"))?;
+    let methods: Vec<&str> = methods.iter().map(|method| method.as_str().unwrap_or("a method")).collect();
+    if let Some(method) = methods.iter().find(|method| identity.get(method).is_none()) {
+        return Err(expecting(&format!("{method:.64}"), "identity").into());
+    }
+    let mut proven = match Vec::from_iter(methods.iter().copied().filter(|method| *method != TOTP))[..] {
+        [] => None,
+        ["password"] => Some(by_password(ctx, state, identity)?),
+        ["token"] => Some(by_token(ctx, state, identity)?),
+        ["application_credential"] => Some(by_credential(ctx, state, identity)?),
+        [other] => return Err(expecting(&format!("{other:.64}"), "identity").into()),
+        _ => return Err(Fault::absent("logins by several methods at once, but for totp").into()),
+    };
+    if let Some((user, done)) = factors::received(ctx, state)?.filter(|_| !methods.is_empty()) {
+        let proven = proven.get_or_insert_with(|| Proven::by(user.clone(), TOTP));
+        if proven.user != user {
+            return Err(Fault::unauthorized().into());
+        }
+        proven.methods.extend(done);
+    }
+    if methods.contains(&TOTP) {
+        proven = Some(by_passcode(ctx, state, identity, proven)?);
+    }
+    let mut proven = proven.ok_or_else(Fault::unauthorized)?;
+    let mut seen = BTreeSet::new();
+    proven.methods.retain(|method| seen.insert(method.clone()));
+    Ok(proven)
+}
+
+/// The user, if the login fits none of its rules. An application credential and a provider are bound by none.
+fn unsatisfied<'s>(state: &'s State, proven: &Proven) -> Option<&'s User> {
+    let user = state.identity.users.get(&proven.user)?;
+    let (rules, has) = (factors::rules(user), |method: &str| proven.methods.iter().any(|m| m == method));
+    let is_exempt = rules.is_empty() || proven.credential.is_some() || has(crate::openid::OPENID);
+    (!is_exempt && !rules.iter().any(|rule| rule.iter().all(|method| has(method)))).then_some(user)
+}
+
 /// The handler.
 pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
     let auth = Fields::body(ctx.request, "auth")?;
     let auth = Fields(&auth);
-    let identity = auth.need_object("identity")?;
-    let methods = identity.list("methods", 8)?.ok_or_else(|| expecting("methods", "identity"))?;
-    let proven = match methods {
-        [Value::String(m)] => match m.as_str() {
-            "password" | "token" | "application_credential" if identity.get(m).is_none() => {
-                return Err(expecting(m, "identity").into());
-            }
-            "password" => by_password(ctx, state, identity)?,
-            "token" => by_token(ctx, state, identity)?,
-            "application_credential" => by_credential(ctx, state, identity)?,
-            other => return Err(expecting(&other.chars().take(64).collect::<String>(), "identity").into()),
-        },
-        [] => return Err(Fault::unauthorized().into()),
-        _ => return Err(Fault::absent("logins by several methods at once").into()),
-    };
+    let proven = prove(ctx, state, auth.need_object("identity")?)?;
+    if let Some(user) = unsatisfied(state, &proven) {
+        // A receipt outlives a token's revocation, so it never stands for one.
+        let has_password =
+            proven.parent.is_none() && proven.methods.iter().any(|method| method == "password");
+        return match has_password {
+            true => Ok(factors::receipt(ctx, state, user, &proven.methods)),
+            false => Err(Fault::unauthorized().into()),
+        };
+    }
     let trust = trust_id(auth)?.map(|id| usable_trust(ctx, state, id, &proven)).transpose()?;
     let wanted = match trust {
         Some(trust) => Some(trust.project.clone().map_or(Scope::None, Scope::Project)),
@@ -262,6 +329,18 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
         (None, Some(wanted)) => wanted,
         (None, None) => home(state, &proven.user),
     };
+    let (token, text) = issue(ctx, state, proven, scope, trust)?;
+    Ok(Answer::json(201, &json!({"token": token})).with("x-subject-token", text).with("vary", "X-Auth-Token"))
+}
+
+/// A new token's description, and its text.
+pub fn issue(
+    ctx: &Ctx<'_>,
+    state: &State,
+    proven: Proven,
+    scope: Scope,
+    trust: Option<&Trust>,
+) -> Result<(Value, String), Fault> {
     let issued = micros(ctx.now);
     let expires = issued + ctx.here.options.expiration * 1_000_000;
     let random = ctx.random();
@@ -285,7 +364,5 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
     let mut iv = [0; 16];
     iv.copy_from_slice(&random[16..]);
     let with_catalog = ctx.request.query("nocatalog").is_none();
-    let body = json!({"token": token_json(ctx, state, &caller, with_catalog)});
-    let sealed = token.seal(&state.identity.keys, iv);
-    Ok(Answer::json(201, &body).with("x-subject-token", sealed).with("vary", "X-Auth-Token"))
+    Ok((token_json(ctx, state, &caller, with_catalog), token.seal(&state.identity.keys, iv)))
 }

@@ -186,6 +186,9 @@ mod tests {
         assert_eq!(rules, named);
         let open: Vec<&str> =
             ROUTES.iter().filter(|r| matches!(r.entry.may, May::Everybody)).map(|r| r.path).collect();
+        let (sign_on, open): (Vec<_>, Vec<_>) =
+            open.into_iter().partition(|path| path.contains("FEDERATION"));
         assert_eq!(open, ["/", "/v3", "/v3/auth/tokens", "/v3/users/{user_id}/password"]);
+        assert_eq!(sign_on.len(), 4);
     }
 }

@@ -1,8 +1,8 @@
 //! The paths of identity, each with its rule, what the rule looks at, and its handler.
 
 use crate::{
-    catalog, credentials, ec2, grants, groups, limits, login, projects, roles, tokens, trusts,
-    user_credentials, users,
+    catalog, credentials, ec2, enroll, grants, groups, limits, login, openid, projects, roles, tokens,
+    trusts, user_credentials, users,
 };
 use cloud_api::Invalid;
 use cloud_route::route;
@@ -63,8 +63,8 @@ pub const ABSENT: &[Absent] = &[
     ("/v3/OS-OAUTH1", "OAuth1"),
     ("/v3/users/{user_id}/OS-OAUTH1", "OAuth1"),
     ("/v3/OS-OAUTH2", "OAuth2"),
-    ("/v3/OS-FEDERATION", "federation"),
-    ("/v3/auth/OS-FEDERATION", "federation"),
+    ("/v3/OS-FEDERATION", "federation, but for the provider in cloud.conf"),
+    ("/v3/auth/OS-FEDERATION", "federation, but for the provider in cloud.conf"),
     ("/v3/OS-EP-FILTER", "endpoint groups and filters"),
     ("/v3/policies", "policies"),
     ("/v3/endpoints/{endpoint_id}/OS-ENDPOINT-POLICY", "policies"),
@@ -91,6 +91,15 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/v3/auth/projects", Rule("get_auth_projects", none), tokens::projects),
     read("/v3/auth/domains", Rule("get_auth_domains", none), tokens::domains),
     read("/v3/auth/system", Rule("get_auth_system", none), tokens::system),
+    route!(Get, "/v3/auth/OS-FEDERATION/openid", Everybody, openid::show),
+    route!(Post as Read, "/v3/auth/OS-FEDERATION/openid/requests", Everybody, openid::begin),
+    route!(Post, "/v3/auth/OS-FEDERATION/openid/tokens", Everybody, openid::finish),
+    route!(
+        Post,
+        "/v3/OS-FEDERATION/identity_providers/{idp_id}/protocols/{protocol_id}/auth",
+        Everybody,
+        openid::by_access_token
+    ),
     // Domains and projects.
     read("/v3/domains", Rule("list_domains", none), projects::list_domains),
     change(Post, "/v3/domains", Rule("create_domain", none), projects::create_domain),
@@ -396,6 +405,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Delete, "/v3/OS-TRUST/trusts/{trust_id}", Rule("use_trusts", none), trusts::delete),
     route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles", Rule("use_trusts", none), trusts::roles),
     route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles/{role_id}", Rule("use_trusts", none), trusts::role),
+    route!(Put, "/v3/users/{user_id}/totp", Rule("use_credentials", none), enroll::totp),
     route!(Get, "/v3/credentials", Rule("use_credentials", none), user_credentials::list),
     route!(Post, "/v3/credentials", Rule("use_credentials", none), user_credentials::create),
     route!(Get, "/v3/credentials/{credential_id}", Rule("use_credentials", none), user_credentials::show),

@@ -1,7 +1,7 @@
 //! `/v3/credentials`: secrets that a user keeps here. Only the user and administrators see them.
 
 use crate::lists::{link, page};
-use crate::{projects, users};
+use crate::{factors, projects, users};
 use cloud_api::identity::credentials::{
     CreateCredential, CredentialResponse, CredentialView, Credentials, UpdateCredential,
 };
@@ -44,6 +44,9 @@ pub fn check_access(ctx: &Ctx<'_>, user: &str) -> Result<(), Fault> {
 fn check(all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
     if let Some(project) = &credential.project {
         projects::find(all, project)?;
+    }
+    if credential.credential_type == factors::TOTP {
+        factors::totp_key(&credential.blob)?;
     }
     let is_whole =
         |(access, _): (String, String)| ec2_id(&access) == credential.id && credential.project.is_some();

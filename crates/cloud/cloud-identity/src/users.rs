@@ -1,5 +1,6 @@
 //! Users and their passwords.
 
+use crate::factors;
 use crate::lists::{collection, of_table};
 use crate::passwords::{self, SetBy, is_right};
 use crate::projects::find_domain;
@@ -25,6 +26,7 @@ const KNOWN: &[&str] = &[
 ];
 /// The options of users. Nobody is disabled for inactivity here, so the last one always holds.
 const OPTIONS: &[&str] = &[
+    factors::ENABLED,
     "ignore_change_password_upon_first_use",
     "ignore_password_expiry",
     "ignore_lockout_failure_attempts",
@@ -54,11 +56,10 @@ fn check_name(all: &Tables, u: &User) -> Result<(), Fault> {
 fn set_options(state: &State, user: &mut User, f: Fields<'_>) -> Result<(), Fault> {
     let Some(options) = f.object("options")? else { return Ok(()) };
     for (name, value) in options.0 {
-        if matches!(name.as_str(), "multi_factor_auth_rules" | "multi_factor_auth_enabled") {
-            if !(value.is_null() || *value == false || value.as_array().is_some_and(Vec::is_empty)) {
-                return Err(Fault::absent("logins with several factors"));
-            }
-        } else if !OPTIONS.contains(&name.as_str()) {
+        if name == factors::RULES && !value.is_null() {
+            factors::parse_rules(value)?;
+            user.options.insert(name.clone(), value.clone());
+        } else if name != factors::RULES && !OPTIONS.contains(&name.as_str()) {
             let says = format!("Invalid input for field 'options': {name:.255} is no option of users");
             return Err(Fault::bad_request(says));
         } else if let Some(is_on) = options.flag(name)? {
@@ -70,18 +71,30 @@ fn set_options(state: &State, user: &mut User, f: Fields<'_>) -> Result<(), Faul
             user.options.shift_remove(name);
         }
     }
+    if user.has_option(factors::ENABLED) {
+        state.check_level(CloudLevel::V3, "logins with several factors")?;
+    }
     Ok(())
 }
 
-/// No user is federated, so filters on the last three match nobody.
-const FILTERS: &[&str] = &["name", "domain_id", "enabled", "idp_id", "protocol_id", "unique_id"];
+const FILTERS: &[&str] = &["name", "domain_id", "enabled"];
+/// The filters on a user's `federated`, and where they look.
+const FEDERATED: [(&str, &str); 3] = [
+    ("idp_id", "/0/idp_id"),
+    ("protocol_id", "/0/protocols/0/protocol_id"),
+    ("unique_id", "/0/protocols/0/unique_id"),
+];
 
-/// Renders the users that pass the query's `password_expires_at`.
+/// Renders the users that pass the query's `password_expires_at`, and [`FEDERATED`].
 fn renderer<'c>(ctx: &'c Ctx<'_>) -> Result<impl Fn(&User) -> Option<Value> + 'c, Fault> {
     let texts = ctx.request.query_all("password_expires_at");
     let bounds = texts.iter().map(|text| Comparison::with_time("password_expires_at", text));
     let bounds = bounds.collect::<Result<Vec<_>, _>>()?;
+    let federated =
+        Vec::from_iter(FEDERATED.iter().filter_map(|(key, at)| Some((*at, ctx.request.query(key)?))));
     Ok(move |user: &User| {
+        let found = |at| user.extra.get("federated")?.pointer(at)?.as_str();
+        federated.iter().all(|(at, wanted)| found(at) == Some(wanted)).then_some(())?;
         let expiry = user.password_expiry().map(|expiry| expiry.whole_seconds().utime());
         let passes = bounds.iter().all(|(comparison, at)| expiry.is_some_and(|e| comparison.holds(e, *at)));
         passes.then(|| ctx.linked(&format!("/v3/users/{}", user.id), user.json()))

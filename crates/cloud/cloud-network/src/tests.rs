@@ -21,7 +21,8 @@ const NOW: Utime = Utime { sec: 1_800_000_000, nsec: 0 };
 fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
     let mut request = Request::new(Method::Post, "/");
     (request.body, request.dice) = (body.to_string().into(), [dice; 32]);
-    let here = Here::new(cloud_state::members::MemberId::first(), Options::default(), [0; 32]);
+    let here =
+        Here::new(cloud_state::members::MemberId::first(), (&[0; 32]).into(), Options::default(), [0; 32]);
     let token = Token {
         user: "u".into(),
         scope: Scope::Project("p".into()),

@@ -4,11 +4,12 @@
 use crate::announced::Announced;
 use crate::compute::Hosts;
 use crate::feed::Generations;
-use crate::identity::{Logins, PasswordRules};
+use crate::identity::{Logins, PasswordRules, Provider};
 use crate::image::ImageOptions;
 use crate::members::{MemberId, View};
 use crate::network::{MtuOptions, PlanCache};
 use crate::rights::RoleOptions;
+use crate::secrets::Secrets;
 use crate::storage::Health;
 use host_state::cpu::CpuChoice;
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ pub struct Options {
     pub max_active_keys: usize,
     /// `[security_compliance]`.
     pub passwords: PasswordRules,
+    /// `[openid]`.
+    pub openid: Option<Provider>,
     /// Where the role `admin` counts.
     pub roles: RoleOptions,
     /// Which files become images.
@@ -60,6 +63,7 @@ impl Default for Options {
             expiration: 3600,
             max_active_keys: 3,
             passwords: PasswordRules::default(),
+            openid: None,
             roles: RoleOptions::default(),
             images: ImageOptions::default(),
             mtu: MtuOptions::default(),
@@ -85,6 +89,8 @@ pub struct Ceph {
 pub struct Here {
     /// Options.
     pub options: Options,
+    /// As its file had them, or as they are committed.
+    pub secrets: Secrets,
     /// Passwords that were right, and users who give wrong ones.
     pub logins: Logins,
     /// When hosts were heard, and what they are asked.
@@ -105,9 +111,10 @@ pub struct Here {
 
 impl Here {
     /// `key` is random for each start of the member.
-    pub fn new(own: MemberId, options: Options, key: [u8; 32]) -> Here {
+    pub fn new(own: MemberId, secrets: Secrets, options: Options, key: [u8; 32]) -> Here {
         Here {
             options,
+            secrets,
             logins: Logins::new(key),
             hosts: Hosts::default(),
             generations: Generations::default(),

@@ -5,8 +5,8 @@
 //!
 //! - [`identity`], [`image`], [`volume`], [`network`], [`balancer`], [`compute`]: each service's records.
 //! - [`members`]: those of the cloud's own members. [`storage`]: backends, pools and Ceph's users.
-//! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and
-//!   pages.
+//! - [`table`], [`index`]: records and their indexes. [`vault`], [`secrets`]: their encryption.
+//!   [`list`]: sorting and pages.
 //! - [`feed`]: what a commit has changed, and whom that concerns.
 //! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
 //! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.
@@ -27,6 +27,7 @@ pub mod members;
 pub mod metrics;
 pub mod network;
 pub mod rights;
+pub mod secrets;
 pub mod service;
 mod state;
 pub mod storage;

@@ -2,13 +2,15 @@
 //!
 //! A cloud that has never had a second member has no [`Member`] record.
 
-use crate::table::{Row, tables};
+use crate::secrets::Secrets;
+use crate::table::{Row, Walk, tables};
 use core::net::SocketAddr;
 pub use host_state::incarnation::Incarnation;
+use http_core::Fault;
 use levels::{CloudLevel, Level};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Utime;
 
@@ -124,6 +126,29 @@ impl Row for Incarnation {
     }
 }
 
+/// The last replacement of the secret.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Replacement {
+    /// What each member's file shall say.
+    pub secrets: Secrets,
+    /// The members whose file does.
+    pub ready: BTreeSet<String>,
+    /// How far the records are sealed anew.
+    pub walk: Walk,
+    /// The number of the key for tokens that came with it.
+    pub token_key: u64,
+    /// When the tokens of all older keys have expired (microseconds).
+    pub tokens_until: u64,
+}
+
+impl Row for Replacement {
+    const PREFIX: &'static str = "members/secret/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        "last".to_owned()
+    }
+}
+
 tables! {
     /// The records of the cloud's members.
     Tables {
@@ -137,6 +162,8 @@ tables! {
         job_clients: JobClient,
         /// One, from format level 3 on.
         incarnation: Incarnation,
+        /// One, once the secret was replaced.
+        replacement: Replacement,
     }
 }
 
@@ -148,6 +175,25 @@ impl Tables {
     /// Which life of the cloud this is.
     pub fn incarnation(&self) -> Option<&Incarnation> {
         self.incarnation.iter().next()
+    }
+    /// Marks a member as leaving, unless the others would have no majority.
+    pub fn begin_removal(&mut self, view: &View, name: &str) -> Result<(), Fault> {
+        let member =
+            self.members.get(name).ok_or_else(|| Fault::not_found(format!("There is no member {name}.")))?;
+        self.members.put(Member { is_leaving: true, ..member.clone() });
+        let stays = |name: &&String| self.members.get(name).is_some_and(|m| !m.is_leaving);
+        let (all, up) =
+            (view.in_log.iter().filter(stays).count(), view.in_quorum.iter().filter(stays).count());
+        if view.in_quorum.iter().any(|n| n == name) && up <= all / 2 {
+            return Err(Fault::conflict(format!(
+                "Without {name}, {up} of {all} members are up. That is no majority."
+            )));
+        }
+        Ok(())
+    }
+    /// The last replacement of the secret.
+    pub fn replacement(&self) -> Option<&Replacement> {
+        self.replacement.iter().next()
     }
     /// True for the store of a former member.
     pub fn is_retired(&self, node: u64) -> bool {

@@ -1,6 +1,7 @@
 //! [`State`]: the tables of all services. One change may touch any of them, and becomes visible as a whole.
 
 use crate::feed::Generations;
+use crate::table::Walk;
 use crate::vault::Vault;
 use crate::{balancer, compute, identity, image, members, network, volume};
 use levels::{CloudLevel, Level};
@@ -68,6 +69,10 @@ impl State {
     pub fn tls(&self) -> Option<&compute::TlsSettings> {
         self.compute.tls.iter().next()
     }
+    /// The CAs that clients shall trust, if the cloud has TLS.
+    pub fn tls_roots(&self) -> Option<tls_core::api::Roots> {
+        Some(self.tls()?.roots(self.compute.other_cas.iter().next()))
+    }
     /// Backends, pools and Ceph's users.
     pub fn storage(&self) -> &crate::storage::Storage {
         self.volume.storage()
@@ -127,6 +132,17 @@ impl State {
             || self.balancer.is_changed()
             || self.compute.is_changed()
             || self.members.is_changed()
+    }
+    /// Has the next records of a walk staged as they are, `room` at most. True if none is left.
+    pub fn restage(&mut self, walk: &mut Walk, mut room: usize) -> bool {
+        self.identity.restage(walk, &mut room);
+        self.network.restage(walk, &mut room);
+        self.balancer.restage(walk, &mut room);
+        self.image.restage(walk, &mut room);
+        self.volume.restage(walk, &mut room);
+        self.compute.restage(walk, &mut room);
+        self.members.restage(walk, &mut room);
+        room > 0
     }
     /// Moves what was changed into a batch.
     pub fn stage(&mut self, vault: &Vault, batch: &mut Batch) {

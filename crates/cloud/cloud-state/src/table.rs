@@ -12,10 +12,11 @@ use crate::vault::Vault;
 use levels::CloudLevel;
 use replica::{Batch, Stored};
 use rpds::RedBlackTreeSet;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
@@ -48,6 +49,15 @@ pub struct Migration {
     /// The reverse, for writing while `level` is not in use. Handlers must refuse until then what the earlier
     /// version cannot hold.
     pub down: fn(&mut Value),
+}
+
+/// How far a pass over all tables has come.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Walk {
+    /// The prefixes of the tables behind it.
+    done: BTreeSet<String>,
+    /// The prefix of the table that it is in, and its last key there.
+    last: Option<(String, String)>,
 }
 
 /// Records in some order.
@@ -229,6 +239,24 @@ impl<R: Row> Table<R> {
         }
     }
 
+    /// Has the next records of a walk staged as they are, and takes their number from `room`.
+    pub fn restage(&mut self, walk: &mut Walk, room: &mut usize) {
+        if *room == 0 || walk.done.contains(R::PREFIX) {
+            return;
+        }
+        let last = walk.last.take().filter(|(prefix, _)| prefix == R::PREFIX);
+        let start = last.map_or(Unbounded, |(_, key)| Excluded(Rc::<str>::from(key)));
+        for key in self.keys.range::<Rc<str>, _>((start, Unbounded)) {
+            self.changed.insert_mut(key.clone());
+            *room -= 1;
+            if *room == 0 {
+                walk.last = Some((R::PREFIX.to_owned(), key.to_string()));
+                return;
+            }
+        }
+        walk.done.insert(R::PREFIX.to_owned());
+    }
+
     /// True when no batch holds what was changed.
     pub fn is_changed(&self) -> bool {
         !self.changed.is_empty()
@@ -337,6 +365,10 @@ macro_rules! tables {
             pub fn topics(&self, batch: Option<&::replica::Batch>, all: &mut $crate::feed::Generations) {
                 $(self.$field.topics(batch, all);)*
             }
+            /// Has the next records of a walk staged as they are.
+            pub fn restage(&mut self, walk: &mut $crate::table::Walk, room: &mut usize) {
+                $(self.$field.restage(walk, room);)*
+            }
             /// How many records were read.
             pub fn visits(&self) -> u64 {
                 0 $(+ self.$field.visits())*
@@ -363,7 +395,6 @@ pub(crate) use tables;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde::Deserialize;
 
     #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
     struct Thing {

@@ -4,6 +4,7 @@
 //! file beside the store, never in it: a copied log or snapshot tells names of tables and ids, nothing else.
 //! (Why: `docs/design/cloud.md`.)
 
+use crate::secrets::Secrets;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
 use hmac::{Hmac, Mac};
@@ -13,7 +14,8 @@ use zeroize::Zeroizing;
 
 /// See the module's documentation.
 pub struct Vault {
-    key: LessSafeKey,
+    /// The first one seals.
+    keys: Vec<LessSafeKey>,
 }
 
 impl fmt::Debug for Vault {
@@ -35,17 +37,23 @@ pub fn mac(key: &[u8], parts: &[&[u8]]) -> [u8; 32] {
 
 impl Vault {
     /// With the cloud's secret. Other keys are made of it under other names ([`mac`]).
-    pub fn new(secret: &[u8; 32]) -> Vault {
-        let key = Zeroizing::new(mac(secret, &[b"vault"]));
-        let key = UnboundKey::new(&AES_256_GCM_SIV, &*key).expect("the key has the cipher's length");
-        Vault { key: LessSafeKey::new(key) }
+    pub fn new(secrets: impl Into<Secrets>) -> Vault {
+        let secrets = secrets.into();
+        let key = |secret: &[u8; 32]| {
+            let key = Zeroizing::new(mac(secret, &[b"vault"]));
+            LessSafeKey::new(
+                UnboundKey::new(&AES_256_GCM_SIV, &*key).expect("the key has the cipher's length"),
+            )
+        };
+        let others = secrets.all().iter().rev().filter(|secret| *secret != secrets.current());
+        Vault { keys: [secrets.current()].into_iter().chain(others).map(key).collect() }
     }
 
     /// Seals a value for one place; nothing opens it at another one. The same value in the same place gives
     /// the same bytes: this cipher (RFC 8452) needs no nonce that is new each time, and a core has no dice.
     pub fn seal(&self, place: &str, value: &[u8]) -> Bytes {
         let mut sealed = value.to_vec();
-        self.key
+        self.keys[0]
             .seal_in_place_append_tag(nonce(), Aad::from(place.as_bytes()), &mut sealed)
             .expect("no value is as long as the cipher's bound");
         sealed.into()
@@ -53,10 +61,12 @@ impl Vault {
 
     /// Opens it; `None` for what was not sealed for this place with this key.
     pub fn open(&self, place: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-        let mut value = Zeroizing::new(sealed.to_vec());
-        let len = self.key.open_in_place(nonce(), Aad::from(place.as_bytes()), &mut value).ok()?.len();
-        value.truncate(len);
-        Some(value)
+        self.keys.iter().find_map(|key| {
+            let mut value = Zeroizing::new(sealed.to_vec());
+            let len = key.open_in_place(nonce(), Aad::from(place.as_bytes()), &mut value).ok()?.len();
+            value.truncate(len);
+            Some(value)
+        })
     }
 }
 

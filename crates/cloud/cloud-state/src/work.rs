@@ -1,6 +1,7 @@
 //! [`Work`]: what takes too long for the machine's thread. A handler that needs some stops
 //! ([`crate::ctx::Halt::Work`]), and runs again from its beginning when it is done.
 
+use crate::identity::{Provider, Question};
 use crate::storage::CephPool;
 use crate::volume::FoundImage;
 use std::fmt;
@@ -14,6 +15,10 @@ impl Password {
     /// Takes it over.
     pub fn new(text: &str) -> Password {
         Password(Zeroizing::new(text.to_owned()))
+    }
+    /// Its text.
+    pub fn as_str(&self) -> &str {
+        &self.0
     }
     /// Its bytes.
     pub fn as_bytes(&self) -> &[u8] {
@@ -49,6 +54,8 @@ pub enum Work {
     },
     /// Make or check keys and certificates.
     Tls(tls_core::work::Work),
+    /// Ask the server for single sign-on.
+    OpenId(Box<Provider>, Question),
     /// Read which images a pool has.
     Inventory {
         /// The pool.
@@ -67,6 +74,8 @@ pub enum Done {
     Check(bool),
     /// The result, or why there is none.
     Tls(Result<tls_core::work::Output, String>),
+    /// The answer; nothing if the server refuses. Or why it gave none.
+    OpenId(Result<Option<serde_json::Value>, String>),
     /// The images, or why they cannot be read.
     Inventory(Result<Vec<FoundImage>, String>),
 }

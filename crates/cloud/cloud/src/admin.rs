@@ -4,7 +4,7 @@ use crate::folder::CommonFiles;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::shell::Shell;
-use crate::{backends, backup, first, shared_address};
+use crate::{backends, backup, first, secret, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
@@ -51,6 +51,8 @@ pub enum Operation {
         since: Option<u32>,
     },
     EnableHost(String),
+    /// Fails until the host is up. Then it enables it, unless something else than a drain has disabled it.
+    EndDrain(String),
     /// As [`Command::Hosts`]. Gives its report.
     Hosts(HostSettings),
     /// Gives a [`backends::Summary`] of each backend.
@@ -62,6 +64,12 @@ pub enum Operation {
     CheckStorage,
     /// Writes a backup into the folder, and gives its path and the number of its keys.
     Backup,
+    /// As [`Command::ReplaceSecret`].
+    ReplaceSecret {
+        ends_sessions: bool,
+    },
+    /// Gives what that still waits for, if anything.
+    SecretProgress,
 }
 
 /// The members, as one of them sees them.
@@ -167,6 +175,16 @@ impl Admin {
                 Ok(json!(response.map_err(|fault| anyhow!(fault.message))?.drain))
             }
             Operation::EnableHost(host) => self.command(Command::EnableHost(host)).await,
+            Operation::EndDrain(name) => {
+                let is_drained = cloud_core::compute::is_back_from_drain(
+                    self.shell.requests.ensemble.machine().state(),
+                    &name,
+                );
+                match is_drained.with_context(|| format!("{name} is not up"))? {
+                    true => self.command(Command::EnableHost(name)).await.map(|_| json!(true)),
+                    false => Ok(json!(false)),
+                }
+            }
             Operation::Hosts(settings) => {
                 let response = self.shell.requests.command(&Command::Hosts(settings.clone())).await;
                 let report = response.map_err(|fault| anyhow!(fault.message))?.hosts;
@@ -182,6 +200,13 @@ impl Admin {
             Operation::RemoveBackend(name) => self.command(Command::Storage(Change::Remove(name))).await,
             Operation::CheckStorage => Ok(json!(backends::check(&self.shell.ceph()).await)),
             Operation::Backup => self.backup().await,
+            Operation::ReplaceSecret { ends_sessions } => {
+                self.command(Command::ReplaceSecret { ends_sessions }).await
+            }
+            Operation::SecretProgress => {
+                self.catch_up().await?;
+                Ok(json!(secret::pending(&self.shell)))
+            }
         }
     }
 
@@ -226,10 +251,15 @@ impl Admin {
         Ok(Member::new(name, api, peer))
     }
 
-    async fn backup(&self) -> anyhow::Result<Value> {
-        // A read is answered only from a state with every change that was acknowledged, at whichever member.
+    /// A read is answered only from a state with every change that was acknowledged, at whichever member.
+    async fn catch_up(&self) -> anyhow::Result<()> {
         let read = self.shell.requests.ask(Request::new(Method::Get, "/identity/v3")).await;
         ensure!(read.status == 200, "this member reaches no majority, so its state may be outdated");
+        Ok(())
+    }
+
+    async fn backup(&self) -> anyhow::Result<Value> {
+        self.catch_up().await?;
         let (state, files) = (self.shell.requests.ensemble.snapshot().await?, CommonFiles::read(&self.dir)?);
         let path = self.dir.join(format!("backup-{:x}.tmp", System::random_u64()));
         let abandoned = path.clone();

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use tls::{Acceptor, INTERNAL_NAME, authority, client_files, pem};
+use tls_core::api::Roots;
 use tls_core::{Mode, is_server_name};
 
 /// The log warns daily of an operator's certificate that has fewer seconds left.
@@ -15,6 +16,7 @@ const WARN_BEFORE: i64 = 14 * 86_400;
 /// What the certificate in use was made from.
 struct Served {
     settings: TlsSettings,
+    roots: Roots,
     names: BTreeSet<String>,
     since: i64,
 }
@@ -52,12 +54,14 @@ impl Certificates {
 
     /// Takes a new certificate if the settings or the names have changed, and once a day.
     pub fn refresh(&self, cloud: &Cloud, now: i64) -> anyhow::Result<()> {
-        let Some(settings) = cloud.state().tls() else { return Ok(()) };
+        let Some((settings, roots)) = cloud.state().tls().zip(cloud.state().tls_roots()) else {
+            return Ok(());
+        };
         self.acceptor.refuse_plain(settings.mode == Mode::Required);
         let names = self.names(cloud, settings);
         let is_current = |served: &Served| {
             let is_fresh = (now - served.since).abs() < authority::RENEW_AFTER;
-            is_fresh && served.settings == *settings && served.names == names
+            is_fresh && served.settings == *settings && served.roots == roots && served.names == names
         };
         if self.served.borrow().as_ref().is_some_and(is_current) {
             return Ok(());
@@ -73,7 +77,12 @@ impl Certificates {
                 "your certificate is valid only until {day}: renew it by `loligo tls certificate`"
             );
         }
-        self.served.replace(Some(Served { settings: settings.clone(), names, since: now }));
-        client_files::secure(&self.dir.join("openrc"), &settings.roots())
+        self.served.replace(Some(Served {
+            settings: settings.clone(),
+            roots: roots.clone(),
+            names,
+            since: now,
+        }));
+        client_files::secure(&self.dir.join("openrc"), &roots)
     }
 }

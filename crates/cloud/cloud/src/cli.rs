@@ -3,29 +3,41 @@
 
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
-use crate::first::random;
+use crate::first::{self, random};
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::JoinFile;
 use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Parser, Subcommand};
-use cloud_core::Cloud;
 use cloud_core::members::{self, Member};
+use cloud_core::{Cloud, Options};
 use ensemble::store::{self, Held};
 use replica::{Machine, Stored};
 use runtime::{System, say, write_secret};
 use serde::de::IgnoredAny;
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The first words of the subcommands. Any other word belongs to the daemon.
-pub const NAMES: [&str; 10] =
-    ["member", "join", "address", "host", "cpu", "backend", "finalize", "backup", "restore", "recover"];
+pub const NAMES: [&str; 12] = [
+    "member",
+    "join",
+    "address",
+    "host",
+    "cpu",
+    "backend",
+    "finalize",
+    "backup",
+    "records-key",
+    "replace-secret",
+    "restore",
+    "recover",
+];
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -70,10 +82,23 @@ enum Cli {
         #[command(flatten)]
         folder: Folder,
     },
+    /// Print the key with which the steward fetches backups; it is as secret as they are
+    RecordsKey(Folder),
+    /// Give the running cloud a new secret, and seal its records with it; all members must be up
+    ReplaceSecret {
+        /// End all tokens now. Otherwise their keys hold until the last one has expired
+        #[arg(long)]
+        end_sessions: bool,
+        #[command(flatten)]
+        folder: Folder,
+    },
     /// Make the folder of a cloud with one member from a backup
     Restore {
         /// The file of `backup`
         file: PathBuf,
+        /// Give the user admin a new password, and write it into DIR/openrc
+        #[arg(long)]
+        new_password: bool,
         #[command(flatten)]
         folder: Folder,
     },
@@ -142,7 +167,13 @@ enum HostCommand {
     /// Disable a host, and move its servers away: running ones live. Fails if one stays
     Drain(NamedHost),
     /// Let a host take servers again
-    Enable(NamedHost),
+    Enable {
+        #[command(flatten)]
+        host: NamedHost,
+        /// Only if a drain has disabled it; fail while it is down
+        #[arg(long)]
+        drained: bool,
+    },
     /// Show or set the memory and processors that a host keeps from its servers
     Reserve(Reserve),
 }
@@ -168,13 +199,19 @@ pub fn run(args: Vec<String>) -> anyhow::Result<()> {
         Cli::Address(AddressCommand::Set { address, folder }) => share(folder, Some(address)),
         Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
         Cli::Host(HostCommand::Drain(host)) => hosts::drain(&host.folder.dir, &host.name),
-        Cli::Host(HostCommand::Enable(host)) => hosts::enable(&host.folder.dir, &host.name),
+        Cli::Host(HostCommand::Enable { host, drained }) => {
+            hosts::enable(&host.folder.dir, &host.name, drained)
+        }
         Cli::Host(HostCommand::Reserve(command)) => command.run(),
         Cli::Cpu(command) => command.run(),
         Cli::Backend(command) => command.run(),
         Cli::Finalize(folder) => call::<IgnoredAny>(&folder.dir, &Operation::Finalize).map(drop),
         Cli::Backup { file, folder } => back_up(&folder.dir, &file),
-        Cli::Restore { file, folder } => restore(&folder.dir, &file),
+        Cli::RecordsKey(folder) => {
+            Ok(say::line(&members::records_key(CommonFiles::read(&folder.dir)?.secret()?.current()))?)
+        }
+        Cli::ReplaceSecret { end_sessions, folder } => replace_secret(&folder.dir, end_sessions),
+        Cli::Restore { file, new_password, folder } => restore(&folder.dir, &file, new_password),
         Cli::Recover { folder, force } => recover(&folder.dir, force),
     }
 }
@@ -250,6 +287,23 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
 }
 
 /// Says what becomes of the former members.
+/// The members go on if it is interrupted.
+fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
+    call::<IgnoredAny>(dir, &Operation::ReplaceSecret { ends_sessions })?;
+    let (progress, mut shown) = (say::Progress::start(), String::new());
+    while let Some(pending) = call::<Option<String>>(dir, &Operation::SecretProgress)? {
+        if pending != shown {
+            progress.step(&pending);
+        }
+        shown = pending;
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Ok(say::line(
+        "the secret is replaced. Run `loligo deploy apply` or `loligo up` now: the steward needs the new key \
+         for its backups of the records",
+    )?)
+}
+
 fn say_fencing(is_fencing: bool) -> std::io::Result<()> {
     say::line(if is_fencing {
         "at its start, this cloud shuts all former members out of the storage and the hosts"
@@ -258,13 +312,26 @@ fn say_fencing(is_fencing: bool) -> std::io::Result<()> {
     })
 }
 
-fn restore(dir: &Path, file: &Path) -> anyhow::Result<()> {
+/// The first start puts the cloud's address into the clients' files.
+fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyhow::Result<()> {
+    ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    let (url, rounds) = (first::url(([127, 0, 0, 1], 5000).into()), Options::default().password_hash_rounds);
+    let state = members::reset_admin(secret, keys, first::new_login(dir, &url, rounds)?);
+    let state = state.context("the backup has no user admin in the domain Default")?;
+    state.tls_roots().map_or(Ok(()), |roots| tls::client_files::secure(&dir.join("openrc"), &roots))
+}
+
+fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
     let read = backup::load(file);
     let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
     let (found, newest) = (replica::level::of_state(&keys), Cloud::NEWEST_LEVEL);
     ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
     let before = members::forget_members(&files.secret()?, &mut keys);
     let is_fencing = members::reincarnate(&files.secret()?, &mut keys, random()).is_some();
+    if new_password {
+        reset_admin(dir, &files.secret()?, &mut keys)?;
+    }
     files.make_folder(dir, None, &keys)?;
     say::line(&format!("{} records are restored. Start `loligo cloud --dir {}`", keys.len(), dir.display()))?;
     for member in before.members {

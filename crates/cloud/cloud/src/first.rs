@@ -11,6 +11,8 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_core::compute::TlsSettings;
 use cloud_core::identity::First;
+use cloud_core::identity::Provider;
+use cloud_core::members::Secrets;
 use cloud_core::storage::Owner;
 use cloud_core::{Cloud, HostFailure, Options};
 use ensemble::store;
@@ -30,7 +32,7 @@ pub fn random() -> [u8; 32] {
 }
 
 /// The cloud's secret. With it the store can be read, and without it the store is worth nothing.
-pub fn secret(dir: &Path) -> anyhow::Result<[u8; 32]> {
+pub fn secret(dir: &Path) -> anyhow::Result<Secrets> {
     let path = dir.join(folder::SECRET);
     if !path.exists() {
         ensure!(
@@ -41,7 +43,7 @@ pub fn secret(dir: &Path) -> anyhow::Result<[u8; 32]> {
         write_secret(&path, &format!("{}\n", URL_SAFE_NO_PAD.encode(random())))?;
     }
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-    folder::parse_secret(&text).with_context(|| format!("{} holds no secret", path.display()))
+    Secrets::parse(&text).with_context(|| format!("{} holds no secret", path.display()))
 }
 
 /// `cloud.conf`: options with the names that stock's `keystone.conf`, `neutron.conf` and `ml2_conf.ini` have,
@@ -86,6 +88,11 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     let set = options.mtu.set(key, value).map_err(anyhow::Error::msg);
                     set.with_context(|| format!("{}: [{section}] {key} = {value}", path.display()))?;
                 }
+                ("openid", _) => {
+                    // Its value may be a secret.
+                    let set = options.openid.get_or_insert_with(Provider::default).set(key, value);
+                    set.map_err(|why| anyhow::anyhow!("{}: [openid] {key}: {why}", path.display()))?;
+                }
                 ("api", "rate_limit_per_user") => options.rate_limit_per_user = number?,
                 ("host_failure", "enabled") => {
                     let enabled = http_core::query::parse_bool(value);
@@ -102,6 +109,9 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                 _ => anyhow::bail!("{}: [{section}] {key} is no option of this cloud", path.display()),
             }
         }
+    }
+    if let Some(provider) = &options.openid {
+        crate::openid::check(provider).with_context(|| format!("{}: [openid]", path.display()))?;
     }
     Ok((options, storage))
 }
@@ -149,20 +159,25 @@ clouds:
     )
 }
 
-/// Makes a new cloud in the folder, if there is none.
-pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str, tls: bool) -> anyhow::Result<()> {
-    if folder::has_store(dir) {
-        return Ok(());
-    }
+/// Writes the clients' files with a new password, and gives its hash.
+pub fn new_login(dir: &Path, url: &str, rounds: u32) -> anyhow::Result<String> {
     let password = URL_SAFE_NO_PAD.encode(&random()[..18]);
     write_secret(&dir.join("openrc"), &openrc(url, &password))?;
     write_secret(&dir.join("clouds.yaml"), &clouds_yaml(url, &password))?;
     let salt = random()[..16].try_into().unwrap_or_default();
-    let password = passwords::hash(password.as_bytes(), options.password_hash_rounds, salt)?;
+    passwords::hash(password.as_bytes(), rounds, salt)
+}
+
+/// Makes a new cloud in the folder, if there is none.
+pub fn begin(dir: &Path, secret: &Secrets, options: &Options, url: &str, tls: bool) -> anyhow::Result<()> {
+    if folder::has_store(dir) {
+        return Ok(());
+    }
+    let password = new_login(dir, url, options.password_hash_rounds)?;
     let first = First { now: System::now(), dice: random(), password, region: REGION.into() };
     let cas = tls.then(|| tls::authority::create(tls::now())).transpose()?;
     let tls = cas.map(|cas| TlsSettings::new(tls_core::Mode::Required, cas));
-    store::create(dir, &Cloud::first_with_tls(secret, &first, tls), folder::new_node(), true)?;
+    store::create(dir, &Cloud::first_with_tls(secret.current(), &first, tls), folder::new_node(), true)?;
     println!("a new cloud is in {0}; to use it: . {0}/openrc; openstack token issue", dir.display());
     Ok(())
 }

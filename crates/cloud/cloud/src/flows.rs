@@ -26,7 +26,7 @@ const TELL_PAUSE: Duration = Duration::from_secs(5);
 /// Between two reports to the leader that an upload goes on.
 const REPORT: Duration = Duration::from_secs(5);
 
-/// Tells an agent where the members are. They are no secret, but nobody else needs them.
+/// Tells an agent where the members are, and their CAs. They are no secret, but nobody else needs them.
 fn with_members(shell: &Shell, request: &Request, answer: Answer) -> Answer {
     if !request.path.starts_with("/compute/agents/") || answer.status >= 400 {
         return answer;
@@ -35,7 +35,12 @@ fn with_members(shell: &Shell, request: &Request, answer: Answer) -> Answer {
     let serving = membership.members.iter().filter(|m| m.node.is_some() && !m.is_leaving);
     let shared = membership.shared_address.filter(|shared| !shared.ip().is_unspecified());
     let addresses: Vec<String> = serving.map(|m| m.api).chain(shared).map(|at| at.to_string()).collect();
-    answer.with(host_state::MEMBERS_HEADER, addresses.join(","))
+    let answer = answer.with(host_state::MEMBERS_HEADER, addresses.join(","));
+    match shell.requests.ensemble.machine().state().tls_roots().filter(|_| request.host.starts_with("https:"))
+    {
+        Some(roots) => answer.with(tls_core::OFFER_HEADER, roots.pins().to_string()),
+        None => answer,
+    }
 }
 
 /// Tells an agent which incarnation answers, also while it looks for a member.

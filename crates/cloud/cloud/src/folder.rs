@@ -1,12 +1,10 @@
 //! A member's folder besides its store: who the member is, and what a new folder is made of.
 
 use anyhow::{Context, anyhow, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use cloud_core::Cloud;
 use cloud_core::members::ownership::Superseded;
-use cloud_core::members::{Member, MemberId};
+use cloud_core::members::{Member, MemberId, Secrets};
 use ensemble::store;
 use quorum::NodeId;
 use replica::{Machine, Stored};
@@ -76,11 +74,6 @@ pub fn parse_json<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
     serde_json::from_str(text.trim_start_matches('\u{feff}'))
 }
 
-/// The secret in the text of its file.
-pub fn parse_secret(text: &str) -> Option<[u8; 32]> {
-    URL_SAFE_NO_PAD.decode(text.trim()).ok()?.try_into().ok()
-}
-
 /// True if the folder has a store, be it in use or unreadable.
 pub fn has_store(dir: &Path) -> bool {
     store::look(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing
@@ -129,8 +122,8 @@ impl CommonFiles {
             read_optional(&dir.join(SECRET))?.with_context(|| format!("{} has no cloud", dir.display()))?;
         Ok(CommonFiles { secret, options: read_optional(&dir.join(OPTIONS))? })
     }
-    pub fn secret(&self) -> anyhow::Result<[u8; 32]> {
-        parse_secret(&self.secret).context("the cloud's secret is damaged")
+    pub fn secret(&self) -> anyhow::Result<Secrets> {
+        Secrets::parse(&self.secret).context("the cloud's secret is damaged")
     }
 
     /// Makes the folder of a member that joins, or without `joins` that of a cloud with these keys. The store
@@ -142,8 +135,8 @@ impl CommonFiles {
             "{} has a store already: move that folder away, or name another",
             dir.display()
         );
-        let is_other =
-            read_optional(&dir.join(SECRET))?.is_some_and(|old| parse_secret(&old) != Some(secret));
+        let is_same = |old: &str| Secrets::parse(old).is_some_and(|old| old.first() == secret.first());
+        let is_other = read_optional(&dir.join(SECRET))?.is_some_and(|old| !is_same(&old));
         ensure!(!is_other, "{} has the secret of another cloud: name another folder", dir.display());
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         unmark_superseded(dir)?;

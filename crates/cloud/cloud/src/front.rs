@@ -1,18 +1,23 @@
-//! The shell's part in a client's request: the audit log, the page of metrics, and new settings of TLS.
+//! The shell's part in a client's request: the audit log, the page of metrics, the steward's backup, and
+//! new settings of TLS.
 
 use crate::audit::{AuditLog, Pending};
-use crate::flows;
+use crate::folder::CommonFiles;
+use crate::requests::unavailable;
 use crate::shell::Shell;
+use crate::{backup, flows};
+use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cloud_core::audit::Entry;
-use cloud_core::metrics;
+use cloud_core::{members, metrics};
 use http::{Body, Reply};
 use http_core::{Answer, Method, Request};
 use runtime::System;
 use serde_json::json;
 use std::rc::Rc;
 
+const RECORDS_PATH: &str = "/compute/operator/records";
 /// A scrape lets other work run after so many lines.
 const LINES_AT_ONCE: usize = 64;
 
@@ -21,10 +26,13 @@ pub async fn serve(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: 
     if request.path == metrics::PATH && request.method == Method::Get {
         return scrape(&shell, request).await.into();
     }
+    if request.path == RECORDS_PATH && request.method == Method::Get {
+        return records(&shell, request).await.into();
+    }
     let ensemble = &shell.requests.ensemble;
     let entry = Entry::begin(System::now(), &request, ensemble.machine().state());
     let mut pending = entry.map(|entry| Pending { log: &log, entry });
-    let is_of_tls = request.path == "/compute/tls";
+    let is_of_tls = request.path.starts_with("/compute/tls");
     let reply = flows::serve(shell.clone(), request, file).await;
     if let Some(pending) = &mut pending {
         pending.entry.answered(System::now(), &reply.answer, ensemble.machine().state());
@@ -33,6 +41,34 @@ pub async fn serve(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: 
         shell.refresh_tls();
     }
     reply
+}
+
+/// A backup of the records. It has the cloud's secret, so it is sealed with a key that comes from that.
+async fn records(shell: &Shell, request: Request) -> Answer {
+    // The rule is checked on a state with every acknowledged change.
+    let admission = shell.requests.ask(request).await;
+    if admission.status != 204 {
+        return admission;
+    }
+    let sealed = async {
+        let (state, files) = (shell.requests.ensemble.snapshot().await?, CommonFiles::read(&shell.dir)?);
+        tokio::task::spawn_blocking(move || {
+            let (mut bytes, mut nonce) = (Vec::new(), [0; 16]);
+            backup::write(&mut bytes, &files, |sink| state.for_each(sink))?;
+            System::random(&mut nonce);
+            anyhow::Ok(
+                Key::derive(members::records_key(files.secret()?.current()).as_bytes()).seal(nonce, bytes),
+            )
+        })
+        .await?
+    };
+    match sealed.await {
+        Ok(bytes) => {
+            let headers = vec![("content-type".into(), "application/octet-stream".into())];
+            Answer { status: 200, headers, body: bytes.into() }
+        }
+        Err(e) => unavailable(&format!("The records cannot be read: {e:#}.")),
+    }
 }
 
 /// The login for `Authorization: Basic`, which holds an application credential. Prometheus cannot log in.

@@ -55,7 +55,11 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
 }
 
 /// Lets a host take servers again.
-pub fn enable(dir: &Path, host: &str) -> anyhow::Result<()> {
-    call::<serde::de::IgnoredAny>(dir, &Operation::EnableHost(host.to_owned()))?;
+pub fn enable(dir: &Path, host: &str, only_drained: bool) -> anyhow::Result<()> {
+    if !only_drained {
+        call::<serde::de::IgnoredAny>(dir, &Operation::EnableHost(host.to_owned()))?;
+    } else if !call::<bool>(dir, &Operation::EndDrain(host.to_owned()))? {
+        return Ok(say::line(&format!("{host} was not drained, and stays as it is"))?);
+    }
     Ok(say::line(&format!("{host} takes servers again"))?)
 }

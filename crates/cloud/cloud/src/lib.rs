@@ -33,6 +33,7 @@ mod host_settings;
 mod hosts;
 mod inspection;
 pub mod join_file;
+mod openid;
 mod orders;
 mod ownership;
 mod passwords;
@@ -40,6 +41,7 @@ mod peers;
 mod rados_thread;
 mod requests;
 mod run;
+mod secret;
 mod shared_address;
 mod shell;
 mod sweeper;
@@ -72,6 +74,8 @@ commands, each with --dir DIR (or the folder of `loligo up`) and its own --help:
   backend apply FILE|check take Cinder's, Glance's and Nova's settings; look for missing rights
   finalize                 end an upgrade
   backup FILE              write the state and the secret of a running cloud into one file
+  records-key              print the key with which the steward fetches backups
+  replace-secret           give the running cloud a new secret
   restore FILE             make a cloud with one member from a backup
   recover                  after the loss of a majority: make this member the only one",
 };

@@ -43,7 +43,7 @@ fn work(work: &Work) -> Done {
         },
         Work::Check { password, hash, .. } => Done::Check(is_right(password, hash)),
         Work::Tls(work) => Done::Tls(tls::run(work)),
-        Work::Inventory { .. } => unreachable!("the shell gives it to a RADOS client"),
+        Work::Inventory { .. } | Work::OpenId(..) => unreachable!("the shell gives it to a client"),
     }
 }
 

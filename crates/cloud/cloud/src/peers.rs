@@ -7,7 +7,7 @@ use crate::folder::MemberFile;
 use anyhow::Context;
 use cephx::{CryptoKey, KeyType};
 use cloud_core::Cloud;
-use cloud_core::members::Member;
+use cloud_core::members::{self, Member, Secrets};
 use ensemble::{Ensemble, MemberKey, MembersOnly};
 use net::{Messenger, MessengerConfig, Policy};
 use runtime::System;
@@ -22,6 +22,7 @@ pub struct Peers {
     dir: PathBuf,
     ensemble: Rc<Ensemble<Cloud>>,
     messenger: Messenger,
+    key: MemberKey,
     bound: Cell<Option<SocketAddr>>,
     known: RefCell<MemberFile>,
 }
@@ -30,24 +31,36 @@ fn addrs(at: SocketAddr) -> AddrVec {
     AddrVec(vec![EntityAddr::new(AddrType::Msgr2, at, 0)])
 }
 
+fn key_of(secret: &[u8; 32]) -> anyhow::Result<CryptoKey> {
+    Ok(CryptoKey::from_secret(KeyType::Aes256k, Utime::ZERO, &members::key(secret))?)
+}
+
 impl Peers {
     /// Listens and dials as the folder's file says.
     pub fn start(
         dir: PathBuf,
         file: MemberFile,
-        secret: &[u8; 32],
+        secrets: &Secrets,
         ensemble: Rc<Ensemble<Cloud>>,
     ) -> anyhow::Result<Peers> {
-        let key = CryptoKey::from_secret(KeyType::Aes256k, Utime::ZERO, &cloud_core::members::key(secret))?;
-        let dispatcher =
-            MembersOnly { ensemble: ensemble.clone(), key: MemberKey::new(key, Rc::new(System)) };
+        let key = MemberKey::new(key_of(secrets.current())?, Rc::new(System));
+        let dispatcher = MembersOnly { ensemble: ensemble.clone(), key: key.clone() };
         let messenger = Messenger::new(MessengerConfig::new(EntityName::mon(0), 0), Rc::new(dispatcher));
         messenger.set_policy(EntityType::MON, Policy::stateless_registered_server());
         ensemble.set_messenger(messenger.clone());
         let members = file.members.clone();
-        let peers = Peers { dir, ensemble, messenger, bound: Cell::new(None), known: RefCell::new(file) };
+        let peers =
+            Peers { dir, ensemble, messenger, key, bound: Cell::new(None), known: RefCell::new(file) };
+        peers.use_secrets(secrets)?;
         peers.follow(&members)?;
         Ok(peers)
+    }
+
+    /// New sessions prove these.
+    pub fn use_secrets(&self, secrets: &Secrets) -> anyhow::Result<()> {
+        let others = secrets.accepted().iter().filter(|secret| *secret != secrets.current());
+        self.key.replace(key_of(secrets.current())?, others.map(key_of).collect::<Result<_, _>>()?);
+        Ok(())
     }
 
     /// Listens for other members at this address, unless it does so already.

@@ -104,10 +104,11 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let requests = Rc::new(Requests::new(ensemble.clone()));
     let ceph_conf = own.ceph_conf.or_else(|| storage.own_ceph_conf());
     let ceph = Rc::new(Ceph::new(own.dir.clone(), ceph_conf, requests.clone())?);
-    let ownership = Rc::new(Ownership::new(ceph.clone(), requests.clone(), &secret));
+    let ownership = Rc::new(Ownership::new(ceph.clone(), requests.clone(), secret.first()));
     let orders = Orders::new(Fencing::new(ownership.clone(), requests.clone()), requests.clone(), finished);
     let certificates = Certificates::new(tls.clone(), own.dir.clone(), at.ip());
     let this = Rc::new(Shell::new(
+        own.dir.clone(),
         requests.clone(),
         Workers::start(&done)?,
         orders,
@@ -157,6 +158,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let mut shared = Box::pin(shared_address::hold(&this, at, |listener| {
         serve(listener).map(Rc::new).inspect(|server| drop(shared_server.replace(Rc::downgrade(server))))
     }));
+    let mut secrets = std::pin::pin!(crate::secret::follow(&this, &peers, secret));
     let mut is_stopping = false;
     let mut drained = Box::pin(async {
         page.close();
@@ -170,6 +172,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             _ = tick.tick() => this.tick(),
             _ = tls_poll.tick() => this.refresh_tls(),
             never = &mut health => match never {},
+            never = &mut secrets => match never {},
             () = &mut leader => {}
             () = &mut shared => {}
             () = &mut drained, if is_stopping => break Ok(()),

@@ -16,6 +16,7 @@ use messages::Message;
 use replica::{Event, QuorumInfo, SessionId};
 use runtime::System;
 use std::cell::Cell;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -27,6 +28,7 @@ const CUT_OFF: Duration = Duration::from_secs(5);
 
 /// The parts of a running member.
 pub struct Shell {
+    pub dir: PathBuf,
     pub requests: Rc<Requests>,
     workers: Workers,
     pub orders: Rc<Orders>,
@@ -45,6 +47,7 @@ pub struct Shell {
 
 impl Shell {
     pub fn new(
+        dir: PathBuf,
         requests: Rc<Requests>,
         workers: Workers,
         orders: Rc<Orders>,
@@ -56,6 +59,7 @@ impl Shell {
         let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
         Shell {
             clusters: Clusters::new(ownership.ceph.clone(), requests.clone()),
+            dir,
             requests,
             workers,
             orders,
@@ -120,6 +124,13 @@ impl Host<Cloud> for Shell {
                 tokio::task::spawn_local(async move {
                     let found = ceph.inventory(&pool, only).await.map_err(|fail| fail.why);
                     requests.event(CloudEvent::Done(number, Done::Inventory(found)));
+                });
+            }
+            CloudEffect::Work(number, Work::OpenId(provider, question)) => {
+                let requests = self.requests.clone();
+                tokio::task::spawn_local(async move {
+                    let answer = crate::openid::ask(&provider, question).await.map_err(|e| format!("{e:#}"));
+                    requests.event(CloudEvent::Done(number, Done::OpenId(answer)));
                 });
             }
             CloudEffect::Work(number, work) => self.workers.order(number, work),

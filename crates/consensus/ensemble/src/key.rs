@@ -5,12 +5,14 @@
 //! clients do not come by the same messenger.
 
 use crate::Ensemble;
+use bytes::Bytes;
 use cephx::proto::SECRET_ID_MON_KEY;
 use cephx::{AuthConfig, CryptoKey, Env, ServiceClientAuth, ServiceSecrets, ServiceServerAuth};
 use messages::Message;
-use msgr::auth::{ClientAuth, MODE_SECURE, ServerAuth};
+use msgr::auth::{ClientAuth, MODE_SECURE, ServerAuth, ServerStep};
 use net::{AcceptInfo, Connection, Dispatcher, MsgHold};
 use replica::Machine;
+use std::cell::RefCell;
 use std::rc::Rc;
 use types::{AddrVec, EntityType};
 
@@ -23,9 +25,30 @@ impl ServiceSecrets for Secret {
     }
 }
 
-/// See the module's documentation.
+/// One attempt for each key. The first that the peer's ticket fits goes on.
+struct AnyOf(Vec<ServiceServerAuth>, usize);
+
+impl ServerAuth for AnyOf {
+    fn handle_request(&mut self, peer: EntityType, method: u32, modes: &[u32], payload: Bytes) -> ServerStep {
+        self.1 = 0;
+        loop {
+            let step = self.0[self.1].handle_request(peer, method, modes, payload.clone());
+            if !matches!(step, ServerStep::Bad { .. }) || self.1 + 1 == self.0.len() {
+                return step;
+            }
+            self.1 += 1;
+        }
+    }
+    fn handle_more(&mut self, payload: Bytes) -> ServerStep {
+        self.0[self.1].handle_more(payload)
+    }
+}
+
+/// See the module's documentation. Its clones share their keys.
+#[derive(Clone)]
 pub struct MemberKey {
-    secret: Rc<Secret>,
+    /// It dials with the first.
+    secrets: Rc<RefCell<Vec<Rc<Secret>>>>,
     env: Rc<dyn Env>,
     config: Rc<AuthConfig>,
 }
@@ -34,11 +57,15 @@ impl MemberKey {
     /// Round a key.
     pub fn new(key: CryptoKey, env: Rc<dyn Env>) -> MemberKey {
         let config = AuthConfig { modes: vec![MODE_SECURE], ..AuthConfig::default() };
-        MemberKey { secret: Rc::new(Secret(key)), env, config: Rc::new(config) }
+        MemberKey { secrets: Rc::new(vec![Rc::new(Secret(key))].into()), env, config: Rc::new(config) }
+    }
+    /// New sessions are dialed with `key`. Those of others may have one of `accepted`, too.
+    pub fn replace(&self, key: CryptoKey, accepted: Vec<CryptoKey>) {
+        self.secrets.replace([key].into_iter().chain(accepted).map(Secret).map(Rc::new).collect());
     }
     /// The side that dials.
     pub fn client_auth(&self) -> Option<Box<dyn ClientAuth>> {
-        match ServiceClientAuth::mon_peer(&self.secret.0, self.env.clone(), &[MODE_SECURE]) {
+        match ServiceClientAuth::mon_peer(&self.secrets.borrow()[0].0, self.env.clone(), &[MODE_SECURE]) {
             Ok(auth) => Some(Box::new(auth)),
             Err(e) => {
                 tracing::warn!("no ticket for another member: {e}");
@@ -48,8 +75,10 @@ impl MemberKey {
     }
     /// The side that is dialed.
     pub fn server_auth(&self) -> Box<dyn ServerAuth> {
-        let (secret, env, config) = (self.secret.clone(), self.env.clone(), self.config.clone());
-        Box::new(ServiceServerAuth::new(EntityType::MON, secret, env, config))
+        let attempt = |secret: &Rc<Secret>| {
+            ServiceServerAuth::new(EntityType::MON, secret.clone(), self.env.clone(), self.config.clone())
+        };
+        Box::new(AnyOf(self.secrets.borrow().iter().map(attempt).collect(), 0))
     }
 }
 

@@ -11,6 +11,7 @@ mod serve;
 
 pub use args::Args;
 use args::Command;
+pub use secrets::generate as new_secret;
 
 /// Runs `loligo iscsi`, inside a tokio `LocalSet`.
 pub async fn run(args: Args) -> anyhow::Result<()> {

@@ -2,7 +2,7 @@
 
 use crate::session::{CA_SECRET, Session};
 use anyhow::{Context, ensure};
-use deploy::api::{Api, Login};
+use cloud_client::{Api, Login};
 use http::Client;
 use http_core::Answer;
 use s3_core::{CLOUD_SECRET, CloudLink, SWIFT_ROOT, Transport};

@@ -6,10 +6,10 @@ use crate::host;
 use host_state::{About, Question, Reply};
 use libvirt::core::{Fault, Hidden, Order, Outcome};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 /// The cloud repeats an open question at once. So the next poll waits this long for the hypervisor.
@@ -25,6 +25,8 @@ pub struct Answers {
     ready: Vec<Reply>,
     open: BTreeSet<u64>,
     tasks: JoinSet<Reply>,
+    /// By server: the task that thaws it if nobody else does.
+    thaws: BTreeMap<String, AbortHandle>,
 }
 
 /// The order that answers a question, unless the host's files do.
@@ -35,6 +37,8 @@ fn order(question: &Question) -> Option<Order> {
         About::SetPassword(user, password) => {
             Some(Order::SetPassword(server, user.clone(), Hidden::new(password.0.clone().into_bytes())))
         }
+        About::Freeze => Some(Order::Freeze(server, true)),
+        About::Thaw => Some(Order::Freeze(server, false)),
         About::CrashDump => Some(Order::Nmi(server)),
         _ => None,
     }
@@ -46,6 +50,7 @@ async fn carry_out(hypervisor: mpsc::Sender<(Order, Waiter)>, order: Order) -> R
     hypervisor.send((order, waiter)).await.map_err(|_| STOPPING)?;
     match result.await.map_err(|_| STOPPING)? {
         Ok(Outcome::Counters(counters)) => Ok(json!(counters)),
+        Ok(Outcome::FileSystems(count)) => Ok(count.into()),
         Ok(_) => Ok(Value::Null),
         // A guest's agent chooses the text of its errors.
         Err(fault) => Err(format!("{:.500}", fault.to_string())),
@@ -60,7 +65,19 @@ pub fn from_files(folder: &Folder, questions: Vec<Question>) -> Vec<Reply> {
 
 impl Answers {
     pub fn new(folder: Folder, hypervisor: mpsc::Sender<(Order, Waiter)>) -> Answers {
-        Answers { folder, hypervisor, ready: Vec::new(), open: BTreeSet::new(), tasks: JoinSet::new() }
+        let (ready, open, tasks, thaws) = Default::default();
+        Answers { folder, hypervisor, ready, open, tasks, thaws }
+    }
+
+    /// Whoever has asked for a freeze may die before the thaw, and a freeze that timed out may yet happen.
+    fn limit_freeze(&mut self, server: &str, thaw: Order) {
+        let hypervisor = self.hypervisor.clone();
+        let task = tokio::spawn(async move {
+            tokio::time::sleep(host_state::FREEZE_MAX).await;
+            drop(carry_out(hypervisor, thaw).await);
+        });
+        self.thaws.retain(|_, task| !task.is_finished());
+        self.thaws.insert(server.to_owned(), task.abort_handle()).iter().for_each(AbortHandle::abort);
     }
 
     /// Takes all open questions.
@@ -69,6 +86,9 @@ impl Answers {
             let Some(order) = order(question) else { return true };
             let (id, hypervisor) = (question.id, self.hypervisor.clone());
             if self.open.insert(id) {
+                if let Order::Freeze(uuid, true) = order {
+                    self.limit_freeze(&question.server, Order::Freeze(uuid, false));
+                }
                 self.tasks.spawn(async move { Reply { id, said: carry_out(hypervisor, order).await } });
             }
             false

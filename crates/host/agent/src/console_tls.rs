@@ -10,7 +10,7 @@ use std::time::Duration;
 use tls::{Acceptor, authority, pem};
 use tls_core::Identity;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 /// Between two looks at the operator's files.
 const RELOAD: Duration = Duration::from_secs(2);
@@ -71,11 +71,12 @@ impl ConsoleTls {
     pub async fn renew(mut self, cloud: Cloud, news: watch::Sender<News>) {
         let mut announced = self.url.clone();
         talk::for_ever(async move || {
+            let mut ca = cloud.trust().ca();
             let pause = if self.files.chain.is_some() {
                 self.reload()?;
                 RELOAD
             } else {
-                cloud.trust().ca().wait_for(Option::is_some).await?;
+                ca.wait_for(Option::is_some).await?;
                 let body = cloud.get(&format!("/console-certificate?address={}", self.at.ip())).await;
                 let body = body.context("the consoles got no certificate")?.unwrap_or_default();
                 self.acceptor.serve(&serde_json::from_slice(&body)?, None)?;
@@ -86,7 +87,8 @@ impl ConsoleTls {
                 announced.clone_from(&self.url);
                 news.send_modify(|news| news.console_url = Some(self.url.clone()));
             }
-            sleep(pause).await;
+            // The consoles' CA is replaced together with the API's.
+            drop(timeout(pause, ca.changed()).await);
             Ok(())
         })
         .await;

@@ -41,6 +41,10 @@ impl Folder {
     pub fn handover(&self, id: Uuid) -> PathBuf {
         self.server(id).join("handover")
     }
+    /// The ring of a server's samples.
+    pub fn usage(&self, id: Uuid) -> PathBuf {
+        self.server(id).join("usage")
+    }
     /// Makes a server's folder.
     pub fn add(&self, id: Uuid) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(self.server(id))

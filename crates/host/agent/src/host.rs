@@ -92,6 +92,7 @@ pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Valu
             Ok(text) => Ok(fitting(&last_lines(&text, lines), bytes).into()),
             Err(e) => Err(format!("The console cannot be read: {e}")),
         },
+        About::Usage(seconds) => Ok(serde_json::json!(crate::usage::read(folder, server()?, seconds))),
         // Only a cloud of release adac8ea brings such a question here.
         _ => Err("This needs a newer cloud.".to_owned()),
     }

@@ -27,6 +27,7 @@ mod serial;
 mod superseded;
 mod talk;
 mod trust;
+mod usage;
 mod vnc;
 
 pub use flags::{parse_fake_memory, parse_fake_vcpus};

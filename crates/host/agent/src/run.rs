@@ -304,6 +304,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let (metadata, reporter) = (MetadataService::new(cloud.clone()), talk::balancer_reporter(news.clone()));
     let nets = Nets::new(&flags.tag, kept, flags.is_fake, metadata, peers.clone(), reporter);
     let (hypervisor, mut questions) = mpsc::channel(1);
+    tasks.spawn_local(crate::usage::record(folder.clone(), hypervisor.clone()));
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
     let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);

@@ -1,7 +1,8 @@
 //! [`Trust`]: the CA by which the agent knows its cloud.
 //!
 //! With a CA the agent speaks only TLS, for good. Without one it speaks plain HTTP until a response offers a
-//! CA, and the cloud proves over TLS that it is its own (`tls_core::token`).
+//! CA, and the cloud proves over TLS that it is its own (`tls_core::token`). It takes a later CA only from a
+//! server that has one which it knows.
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
@@ -13,10 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use tls_core::api::Proof;
-use tls_core::{Fingerprint, OFFER_HEADER, token};
+use tls_core::{Fingerprint, OFFER_HEADER, Pins, token};
 use tokio::sync::watch;
 
-/// The file in the agent's folder that keeps a CA that was offered.
+/// The file in the agent's folder that keeps the CAs that were offered. If the token pins any, a second line
+/// has those, so that a new token outranks the file.
 const FILE: &str = "ca-sha256";
 const SILENT: &str = "the cloud does not answer";
 
@@ -27,7 +29,7 @@ pub struct Trust {
     file: PathBuf,
     /// `--cloud` says `https`: the token is never sent in the clear.
     needs_tls: bool,
-    ca: watch::Sender<Option<Fingerprint>>,
+    ca: watch::Sender<Option<Pins>>,
     /// The last response came from a cloud without TLS.
     is_cloud_plain: AtomicBool,
     /// By the server's address.
@@ -41,16 +43,19 @@ impl std::fmt::Debug for Trust {
 }
 
 impl Trust {
-    /// The CA of the join token, or else the one that an earlier run kept in `dir`.
+    /// The CAs that an earlier run with this token kept in `dir`, or else the token's.
     pub fn open(dir: &Path, host: &str, token: &str, needs_tls: bool) -> anyhow::Result<Trust> {
         let file = dir.join(FILE);
         let mut ca = token::pinned(token).map_err(|e| anyhow!("the agent's secret is damaged: {e}"))?;
-        if ca.is_none() {
-            ca = match std::fs::read_to_string(&file) {
-                Ok(text) => Some(text.parse().map_err(|e| anyhow!("{}: {e}", file.display()))?),
-                Err(e) if e.kind() == ErrorKind::NotFound => None,
-                Err(e) => return Err(e).with_context(|| file.display().to_string()),
-            };
+        match std::fs::read_to_string(&file) {
+            Ok(text) if ca.is_none() || text.lines().nth(1).and_then(|line| line.parse().ok()) == ca => {
+                let kept = text.lines().next().unwrap_or_default().parse();
+                ca = Some(kept.map_err(|e| anyhow!("{}: {e}", file.display()))?);
+            }
+            Err(e) if e.kind() != ErrorKind::NotFound => {
+                return Err(e).with_context(|| file.display().to_string());
+            }
+            _ => {}
         }
         let (is_cloud_plain, pinned) = Default::default();
         let (token, proof_path, ca) =
@@ -59,7 +64,7 @@ impl Trust {
     }
 
     /// The CA, once there is one.
-    pub fn ca(&self) -> watch::Receiver<Option<Fingerprint>> {
+    pub fn ca(&self) -> watch::Receiver<Option<Pins>> {
         self.ca.subscribe()
     }
 
@@ -93,16 +98,36 @@ impl Trust {
                 _ => return Ok(response),
             }
         }
-        self.secured(client)
-            .ask(method, path, &headers, body)
-            .await
-            .context("the cloud does not answer by TLS")
+        let pins = self.ca.borrow().as_ref().map(Pins::to_string).unwrap_or_default();
+        let headers = [&headers[..], &[(OFFER_HEADER, &pins)]].concat();
+        let response = self.secured(client).ask(method, path, &headers, body).await;
+        let response = response.context("the cloud does not answer by TLS")?;
+        if let Some(Ok(offered)) =
+            response.header(OFFER_HEADER).filter(|offer| *offer != pins).map(str::parse)
+        {
+            // The response holds all the same, and the next one brings the offer again.
+            self.keep(offered).unwrap_or_else(|e| tracing::error!("{e:#}"));
+        }
+        Ok(response)
+    }
+
+    fn keep(&self, pins: Pins) -> anyhow::Result<()> {
+        if self.ca.borrow().as_ref() != Some(&pins) {
+            let of_token =
+                self.token.split_once('.').map(|(_, pins)| format!("{pins}\n")).unwrap_or_default();
+            runtime::write_secret(&self.file, &format!("{pins}\n{of_token}"))?;
+            tracing::info!("the cloud has TLS, and plain HTTP is not used again; its CA is {pins}");
+            let mut pinned = self.pinned.lock().unwrap_or_else(PoisonError::into_inner);
+            self.ca.send_replace(Some(pins));
+            pinned.clear();
+        }
+        Ok(())
     }
 
     /// The same client with TLS, if there is a CA.
     pub fn secured(&self, client: &Client) -> Client {
-        let Some(ca) = self.ca.borrow().clone() else { return client.clone() };
         let mut pinned = self.pinned.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(ca) = self.ca.borrow().clone() else { return client.clone() };
         pinned.entry(client.authority().to_owned()).or_insert_with(|| client.pinned(ca)).clone()
     }
 
@@ -112,7 +137,7 @@ impl Trust {
         self.is_cloud_plain.store(offer.is_none() && response.status < 500 && !self.needs_tls, Relaxed);
         let Some(offer) = offer else { return Ok(false) };
         let ca: Fingerprint = offer.parse().map_err(|e| anyhow!("the cloud's offer of TLS: {e}"))?;
-        let response = client.pinned(ca.clone()).ask("GET", &self.proof_path, &[], Bytes::new()).await;
+        let response = client.pinned(ca.clone().into()).ask("GET", &self.proof_path, &[], Bytes::new()).await;
         let response = response.context("the cloud offers TLS, but does not answer by it")?;
         let proof: Option<Proof> = serde_json::from_slice(&response.body).ok();
         let proof = proof.with_context(|| format!("the cloud answers {} for its CA", response.status))?.proof;
@@ -121,9 +146,7 @@ impl Trust {
             "the CA {ca} is not taken: its server does not know this host's secret"
         );
         if self.ca.borrow().is_none() {
-            runtime::write_secret(&self.file, &format!("{ca}\n"))?;
-            tracing::info!("the cloud has TLS, and plain HTTP is not used again; its CA is {ca}");
-            self.ca.send_replace(Some(ca));
+            self.keep(ca.into())?;
         }
         Ok(true)
     }
@@ -220,7 +243,8 @@ mod tests {
     fn a_join_token_pins_the_ca_from_the_first_request_on() {
         run(async |dir| {
             let (plain, cloud) = (Mock::start(TOKEN).await, Mock::start(TOKEN).await);
-            let trust = Trust::open(dir, "h", &token::new(TOKEN, Some(&cloud.enable_tls())), false).unwrap();
+            let trust =
+                Trust::open(dir, "h", &token::new(TOKEN, Some(&cloud.enable_tls().into())), false).unwrap();
             assert!(plain.asked_by(&trust).await.contains("by TLS"));
             assert_eq!(cloud.asked_by(&trust).await, "https");
             std::fs::write(dir.join(FILE), "").unwrap();

@@ -19,6 +19,7 @@ pub mod peer;
 pub mod sequence;
 pub mod source;
 pub mod sync;
+pub mod usage;
 
 use hardware::{DiskOptions, Hardware, is_default};
 use hostnet_core::Plan;
@@ -443,7 +444,16 @@ pub enum About {
     SetPassword(String, source::Credential),
     /// The guest gets a non-maskable interrupt. From format level 2 on.
     CrashDump,
+    /// The guest's agent freezes its file systems, for [`FREEZE_MAX`] at most. From format level 3 on.
+    Freeze,
+    /// It thaws them. Both are answered with their number.
+    Thaw,
+    /// The [`usage::Point`]s of so many seconds. From format level 3 on.
+    Usage(u32),
 }
+
+/// A host thaws a guest by itself after so long.
+pub const FREEZE_MAX: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// The answer to a [`Question`].
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]

@@ -73,6 +73,8 @@ pub enum Order {
     Count(Uuid),
     /// The guest's agent has given this user this password.
     SetPassword(Uuid, String, Hidden),
+    /// The guest's file systems are frozen, or with false thawed: [`Outcome::FileSystems`].
+    Freeze(Uuid, bool),
     /// The guest has got a non-maskable interrupt.
     Nmi(Uuid),
     /// Says which domains there are: [`Outcome::Domains`].
@@ -140,6 +142,8 @@ pub enum Outcome {
     Console(Console),
     /// Answer to [`Order::Count`].
     Counters(Counters),
+    /// The number of those that were frozen or thawed.
+    FileSystems(u64),
     /// Answer to [`Order::Observe`].
     Domains(Vec<Observed>),
     /// Answer to [`MigrationStep::Begin`].
@@ -312,6 +316,7 @@ impl Order {
             | Order::Restore(uuid)
             | Order::Count(uuid)
             | Order::SetPassword(uuid, ..)
+            | Order::Freeze(uuid, _)
             | Order::Nmi(uuid)
             | Order::Stop(uuid, _)
             | Order::Pause(uuid)

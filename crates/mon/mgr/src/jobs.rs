@@ -1,8 +1,11 @@
 //! One job after the other from the inside: what each [`Job`] does to the cluster.
 
 use bytes::Bytes;
-use mgr_core::rbd::{Action, Done, Job, Kept, Place, Seen, TASKS, TRASH_SCHEDULES};
+use mgr_core::rbd::{
+    Action, Done, Job, Kept, MIRROR_SCHEDULES, Mirrored, Place, Seen, TASKS, TRASH_SCHEDULES,
+};
 use rados::{Errno, Local, Op, Pool, Rados};
+use rbd::mirror::{self, Info};
 use rbd::{Header, LocalImage, Open, directory};
 use std::collections::BTreeMap;
 use types::PoolId;
@@ -55,6 +58,15 @@ pub async fn run(
         Job::Purge(at) => {
             directory::trash_purge(&pool(rados, &at), rados.now(), |_, _| ()).await.map(|()| Done::Nothing)
         }
+        Job::MirrorSnapshot(at, id) => {
+            let image = LocalImage::open_id(&pool(rados, &at), &id, &Open::default()).await?;
+            let taken = image.mirror_snapshot().await;
+            image.close().await?;
+            if let Some(e) = taken.err().filter(|_| !image.header().has(feature::NON_PRIMARY)) {
+                tracing::warn!("image {} gets no mirror snapshot: {e}", image.name());
+            }
+            Ok(Done::Nothing)
+        }
         Job::Names(at) => {
             let names = directory::list(&pool(rados, &at)).await?;
             Ok(Done::Names(names.into_iter().map(|(name, id)| (id, name)).collect()))
@@ -99,10 +111,20 @@ async fn read_pool(rados: &Local, id: PoolId) -> Result<Kept, Errno> {
     let pool = Pool::new(rados.clone(), id);
     let namespaces = directory::namespaces(&pool).await?;
     let schedules = texts(&pool, TRASH_SCHEDULES).await?;
-    let mut tasks = Vec::new();
+    let (mirror_schedules, mut tasks, mut mirrored) =
+        (texts(&pool, MIRROR_SCHEDULES).await?, Vec::new(), Vec::new());
     for namespace in namespaces.iter().map(String::as_str).chain([""]) {
-        let kept = texts(&pool.in_namespace(namespace.to_owned()), TASKS).await?;
-        tasks.extend(kept.into_values().map(|task| (namespace.to_owned(), task)));
+        let pool = pool.in_namespace(namespace.to_owned());
+        tasks.extend(texts(&pool, TASKS).await?.into_values().map(|task| (namespace.to_owned(), task)));
+        for id in mirror::pool::images(&pool).await?.into_keys() {
+            match (Info::load(&pool, &id).await, directory::name_of(&pool, &id).await) {
+                (Ok(Info { is_primary: Some(is_primary), .. }), Ok(name)) => {
+                    mirrored.push(Mirrored { namespace: namespace.to_owned(), id, name, is_primary });
+                }
+                (Err(e), _) | (_, Err(e)) if e != Errno::ENOENT => return Err(e),
+                _ => {}
+            }
+        }
     }
-    Ok(Kept { namespaces, tasks, schedules })
+    Ok(Kept { namespaces, tasks, schedules, mirror_schedules, mirrored })
 }

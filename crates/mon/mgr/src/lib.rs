@@ -11,5 +11,6 @@ mod mounts;
 mod volumes;
 mod worker;
 
+pub use mounts::with_file_system;
 pub use volumes::VolumeWorker;
 pub use worker::{Report, Worker};

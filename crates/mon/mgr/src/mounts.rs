@@ -1,11 +1,13 @@
 //! [`FsMount`]: the connection and the waiting tasks round one [`Session`] with an MDS.
 
-use fs_client::{Call, Effect, Mount, Reply, Session};
+use fs_client::{Call, Client, Effect, Mount, Reply, Session};
+use messages::MFsMap;
 use net::Connection;
-use rados::{Errno, Local, Rados};
+use rados::{Conf, Errno, FsEvent, Local, Rados};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 struct State {
@@ -16,13 +18,13 @@ struct State {
 
 /// A handle on the session with one file system.
 #[derive(Clone)]
-pub(crate) struct FsMount {
+pub struct FsMount {
     rados: Local,
     state: Rc<RefCell<State>>,
 }
 
 impl FsMount {
-    pub fn new(rados: Local, session: Session) -> FsMount {
+    pub(crate) fn new(rados: Local, session: Session) -> FsMount {
         FsMount {
             rados,
             state: Rc::new(RefCell::new(State { session, connection: None, waiters: BTreeMap::new() })),
@@ -30,12 +32,12 @@ impl FsMount {
     }
 
     /// True if the connection with this id is its own.
-    pub fn owns(&self, connection: u64) -> bool {
+    pub(crate) fn owns(&self, connection: u64) -> bool {
         self.state.borrow().connection.as_ref().is_some_and(|own| own.id() == connection)
     }
 
     /// Lets the session act, and does what it wants done.
-    pub fn drive<T>(&self, step: impl FnOnce(&mut Session) -> T) -> T {
+    pub(crate) fn drive<T>(&self, step: impl FnOnce(&mut Session) -> T) -> T {
         let state = &mut *self.state.borrow_mut();
         let result = step(&mut state.session);
         for effect in state.session.take_effects() {
@@ -70,4 +72,49 @@ impl Mount for FsMount {
         self.drive(|_| ());
         result.await.map_or(Err(Errno::ESHUTDOWN), |result| *result)
     }
+}
+
+/// Mounts a file system for one piece of work. ENOENT if there is none of this name.
+pub async fn with_file_system<T>(
+    conf: &Conf,
+    name: &str,
+    work: impl AsyncFnOnce(Client<FsMount>) -> Result<T, Errno>,
+) -> Result<T, Errno> {
+    const MDS_TIMEOUT: Duration = Duration::from_secs(120);
+    const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+    let (rados, mut events) = Local::connect_for_files(conf).await.map_err(|e| e.errno())?;
+    let mount = FsMount::new(rados.clone(), Session::new(&conf.name.id, &runtime::short_host(), MDS_TIMEOUT));
+    let (mut ticks, mut epoch) = (tokio::time::interval(Duration::from_secs(1)), None);
+    let mut step = async || {
+        tokio::select! {
+            _ = ticks.tick() => mount.drive(|session| session.tick(rados.now())),
+            Some(event) = events.recv() => match event {
+                FsEvent::Message(from, msg) if mount.owns(from) => mount.drive(|s| s.handle_message(&msg)),
+                FsEvent::Reset(from) if mount.owns(from) => mount.drive(Session::handle_reset),
+                FsEvent::Map(msg) => {
+                    let map = msg.decode::<MFsMap>().map_err(|_| Errno::EIO)?.fsmap;
+                    // Another monitor may have an older one.
+                    if epoch < Some(map.epoch) {
+                        epoch = Some(map.epoch);
+                        let fs = map.fs_by_name(name).ok_or(Errno::ENOENT)?;
+                        mount.drive(|session| session.handle_map(Some(&fs.mds_map)));
+                    }
+                }
+                _ => {}
+            },
+        }
+        Ok::<(), Errno>(())
+    };
+    let mut work = std::pin::pin!(work(Client(mount.clone())));
+    let result = loop {
+        tokio::select! {
+            result = &mut work => break result,
+            stepped = step() => stepped?,
+        }
+    };
+    // Else the next failover would wait for this client.
+    mount.drive(Session::close);
+    let close = async { while mount.drive(|session| session.is_connected()) && step().await.is_ok() {} };
+    drop(tokio::time::timeout(CLOSE_TIMEOUT, close).await);
+    result
 }

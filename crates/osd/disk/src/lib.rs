@@ -15,6 +15,7 @@
 mod admission;
 mod claim;
 mod device;
+mod drives;
 mod error;
 mod free_clock;
 mod handle;
@@ -28,6 +29,7 @@ mod watch;
 mod writer;
 
 pub use device::sync_dir;
+pub use drives::{Drive, drives_below};
 pub use error::DiskError;
 pub use rotation::is_rotational;
 pub use store::{DiskOptions, DiskStore, WakeHook, is_device};

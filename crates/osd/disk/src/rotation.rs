@@ -6,13 +6,13 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 /// The folder in sysfs of a block device, or of the one that a file lies on. ZFS and btrfs name none.
-fn sys_folder(path: &Path) -> Option<PathBuf> {
+pub(crate) fn sys_folder(path: &Path) -> Option<PathBuf> {
     let meta = path.metadata().ok()?;
     let number = if meta.file_type().is_block_device() { meta.rdev() } else { meta.dev() };
     fs::canonicalize(format!("/sys/dev/block/{}:{}", major(number), minor(number))).ok()
 }
 
-fn disk_of(sys: &Path) -> &Path {
+pub(crate) fn disk_of(sys: &Path) -> &Path {
     sys.parent().filter(|_| sys.join("partition").exists()).unwrap_or(sys)
 }
 

@@ -86,6 +86,7 @@ const COMMANDS: &[(&str, &str, bool)] = &[
         MARK_LOST,
         true,
     ),
+    ("smart name=devid,type=CephString,req=false", "probe OSD devices for SMART data.", false),
     ("flush_pg_stats", "flush pg stats", true),
     ("query", "show details of a specific pg", false),
     (
@@ -164,7 +165,7 @@ impl OsdCore {
     }
 
     /// Commands that the process answers, not the core: those about its options (it asks the core for the
-    /// change) and its log.
+    /// change), its log and its drives.
     fn is_of_process(cmd: &Value) -> bool {
         matches!(
             cmd["prefix"].as_str().unwrap_or_default(),
@@ -178,6 +179,7 @@ impl OsdCore {
                 | "injectargs"
                 | "log flush"
                 | "log reopen"
+                | "smart"
         )
     }
 

@@ -1,9 +1,11 @@
 //! What an OSD tells of itself: its devices, metadata for `osd metadata`, and its place in the CRUSH map.
 
+use disk::Drive;
 use runtime::{Config, short_host};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// What an OSD knows of its devices.
 pub struct Devices {
@@ -14,6 +16,7 @@ pub struct Devices {
     pub is_rotational: bool,
     is_journal_rotational: bool,
     has_db: bool,
+    drives: Vec<Drive>,
 }
 
 impl Devices {
@@ -31,14 +34,32 @@ impl Devices {
             is_rotational,
             is_journal_rotational: disk::is_rotational(&dir.join("journal")),
             has_db: dir.join("block.db").exists(),
+            drives: disk::drives_below(&dir),
         }
     }
+}
+
+/// The answer to `smart`: the last report of each of the OSD's drives. Only root may ask a drive, so
+/// `loligo volume smart` leaves them in a folder.
+pub fn smart_reports(dir: &Path, only: Option<&str>) -> Value {
+    let report = |drive: Drive| {
+        let text = fs::read(drive.report_file()).ok();
+        let report = text.and_then(|text| serde_json::from_slice(&text).ok());
+        Some((drive.id.filter(|id| only.is_none_or(|only| only == id))?, report?))
+    };
+    Value::Object(disk::drives_below(dir).into_iter().filter_map(report).collect())
 }
 
 /// What `ceph osd metadata` shows, by stock's keys, as far as we know the values.
 pub fn metadata(config: &Config, devices: &Devices, size_bytes: u64) -> BTreeMap<String, String> {
     let flag = |is_set: bool| u8::from(is_set).to_string();
+    let pairs = |of: fn(&Drive) -> Option<&String>| {
+        Vec::from_iter(devices.drives.iter().filter_map(|d| Some(format!("{}={}", d.name, of(d)?)))).join(",")
+    };
     let own = [
+        ("devices", Vec::from_iter(devices.drives.iter().map(|drive| drive.name.as_str())).join(",")),
+        ("device_ids", pairs(|drive| drive.id.as_ref())),
+        ("device_paths", pairs(|drive| drive.path.as_ref())),
         ("osd_data", config.str("osd_data")),
         ("osd_journal", format!("{}/journal", config.str("osd_data"))),
         ("osd_objectstore", "loligo".to_owned()),

@@ -243,6 +243,11 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
     };
     let way = Way { on_change, ..Way::of_table() };
     process.register_common(Rc::new(PerfCounters::new), way);
+    let dir = std::path::PathBuf::from(process.config.borrow().str("osd_data"));
+    let smart = "smart name=devid,type=CephString,req=false";
+    process.admin.register(smart, "probe OSD devices for SMART data.", move |cmd| {
+        (0, runtime::asok::pretty(&location::smart_reports(&dir, cmd["devid"].as_str())))
+    });
     for (prefix, help) in [
         ("status", "high-level status of OSD"),
         ("perf dump", "dump perfcounters value"),

@@ -69,6 +69,15 @@ pub struct Host {
     pub cloud_member: Option<String>,
     /// Its member of the cloud has TLS.
     pub cloud_has_tls: bool,
+    /// It was told to reboot, and has not yet.
+    #[serde(default)]
+    pub is_rebooting: bool,
+    /// It has a mirror daemon.
+    #[serde(default)]
+    pub has_mirror: bool,
+    /// It takes the web page's orders for its disks.
+    #[serde(default)]
+    pub serves_disks: bool,
     /// Its OSDs.
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.

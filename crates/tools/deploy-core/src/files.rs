@@ -25,10 +25,17 @@ pub const S3: &str = "ceph.client.s3.keyring";
 pub const S3_MASTER_KEY: &str = "s3-master-key";
 /// The certificate of the S3 gateways' CA.
 pub const S3_CA: &str = "s3-ca.pem";
+/// The key with which the steward fetches the cloud's records. It is deleted after its use.
+pub const RECORDS_KEY: &str = "cloud.records-key";
 /// The login of the cloud's administrator, for a shell.
 pub const OPENRC: &str = "openrc";
 /// The same for SDKs.
 pub const CLOUDS: &str = "clouds.yaml";
+
+/// The keyring by which a host takes orders for its disks.
+pub fn disk_keyring(host: &str) -> String {
+    keyring(&steward_core::disk_orders::host_user(host).0)
+}
 
 /// The key of a backend's user, without `client.`.
 pub fn keyring(user: &str) -> String {
@@ -76,5 +83,5 @@ pub fn is_key(name: &str) -> bool {
         || is_join
         || is_backends
         || GATHERED.contains(&name)
-        || [GLANCE, CINDER, ISCSI, S3].contains(&name)
+        || [GLANCE, CINDER, ISCSI, S3, RECORDS_KEY].contains(&name)
 }

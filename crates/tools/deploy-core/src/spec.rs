@@ -14,6 +14,7 @@ use host_state::cpu::BadCpuChoice;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
+use steward_core::{Damping, Described, Schedule, Table};
 
 /// The folder in which the package has loligo's librados and librbd.
 pub const CLIENT_LIB: &str = "/usr/lib/loligo";
@@ -133,6 +134,18 @@ pub struct Spec {
     pub backends: Option<Backends>,
     /// Without this table the cloud's segment ranges stay as they are.
     pub vlan_ranges: Option<VlanRanges>,
+    #[serde(default)]
+    notify: Table,
+    #[serde(default)]
+    stores: Table,
+    #[serde(default)]
+    schedules: BTreeMap<String, Schedule>,
+    damping: Option<Damping>,
+    /// A mirror daemon runs beside each monitor.
+    #[serde(default)]
+    pub mirroring: bool,
+    /// `STORE` or `STORE:BACKUP`: where a cloud that does not exist yet is restored from.
+    pub restore_from: Option<String>,
     /// All hosts, by their short names.
     pub hosts: BTreeMap<String, HostSpec>,
 }
@@ -143,6 +156,22 @@ impl Spec {
         Spec::parse(&text::decode(bytes)?)
     }
 
+    /// What it wants of the steward, but for the gateways to watch.
+    pub fn steward(&self) -> Described {
+        let (notify, stores, schedules) = (self.notify.clone(), self.stores.clone(), self.schedules.clone());
+        Described { notify, stores, schedules, damping: self.damping, gateways: BTreeMap::new() }
+            .with_defaults()
+    }
+
+    fn check_steward(&self) -> Result<(), String> {
+        match self.restore_from.as_deref().and_then(|from| from.split(':').next()) {
+            Some(store) if !self.stores.contains_key(store) => {
+                Err(format!("restore_from needs [stores.{store}]"))
+            }
+            _ => self.steward().check(),
+        }
+    }
+
     /// Reads and checks a file's text. An unknown key is an error: a typing slip must not remove a disk.
     pub fn parse(text: &str) -> Result<Spec, String> {
         let spec: Spec = toml::from_str(text).map_err(|e| {
@@ -150,6 +179,7 @@ impl Spec {
             format!("{e}{}", hint.unwrap_or_default())
         })?;
         spec.targets()?;
+        spec.check_steward()?;
         let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);
         let is_name = |name: &String| !name.is_empty() && !name.starts_with('-') && is_plain(name);

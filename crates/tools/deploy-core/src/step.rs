@@ -12,6 +12,7 @@ use crate::reserved::Reservation;
 use core::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use steward_core::Described;
 
 /// A daemon on a host. The order is that of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -137,6 +138,24 @@ pub enum Step {
     StartDashboard(String, SocketAddr),
     /// Ends that, if it was begun.
     StopDashboard(String),
+    /// Runs a steward beside the monitor of this name.
+    StartSteward(String),
+    /// Runs the mirror daemon beside this monitor, or stops it.
+    SetMirror(String, bool),
+    /// Makes the user by which this host takes the web page's orders for its disks.
+    DiskUser(String),
+    /// Starts the service that takes them on this host, or stops it.
+    ServeDisks(String, bool),
+    /// Gives the stewards these settings, in place of those that an earlier file had.
+    ConfigureSteward(Described),
+    /// Fetches the key for the cloud's records.
+    FetchRecordsKey,
+    /// Gives the stewards a login at the cloud.
+    LinkSteward,
+    /// Restores a cloud's disks from `STORE[:BACKUP]`.
+    RestoreDisks(Described, String),
+    /// Makes the first member's folder from the same backup.
+    RestoreCloud(Described, String),
     /// Makes the cloud's pools and users.
     CloudPools,
     /// Starts the cloud's services at an address, with `tls` of the file.
@@ -182,6 +201,16 @@ pub enum Step {
     Restart(Daemon),
     /// Stops a daemon for good. Its data is put aside, or stays on its disk.
     Retire(Daemon),
+    /// Disables a compute host, and moves its servers and balancers away.
+    DrainHost(String),
+    /// Enables a host that [`Step::DrainHost`] has disabled, once its agent is up.
+    ReturnHost(String),
+    /// Waits until the cluster can do without all these OSDs at once, and keeps them in while they are down.
+    SpareOsds(Vec<u32>),
+    /// They may be marked out again.
+    ReleaseOsds(Vec<u32>),
+    /// Reboots the host. The deployer waits until it is back.
+    Reboot,
     /// Waits until all data has all its copies.
     AwaitClean,
     /// Tells the cluster's health.
@@ -205,10 +234,15 @@ impl Step {
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
             Step::StartIscsi(_) => vec![files::ISCSI.into()],
             Step::StartS3(..) => vec![files::S3.into()],
+            Step::ServeDisks(host, true) => vec![files::disk_keyring(host)],
             Step::JoinS3(_) => vec![files::OPENRC.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
             Step::ApplyBackends(backends) => backends.files(),
+            Step::ConfigureSteward(all) | Step::RestoreDisks(all, _) | Step::RestoreCloud(all, _) => {
+                all.files()
+            }
+            Step::LinkSteward => vec![files::OPENRC.into(), files::RECORDS_KEY.into()],
             Step::Admit(..) => vec![files::OPENRC.into()],
             Step::StartAgent(host, _) => vec![files::CINDER.into(), files::agent_secret(host)],
             _ => vec![],
@@ -224,6 +258,8 @@ impl Step {
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::AddMember(host, _) => vec![files::join(host)],
             Step::BackendPools(user, _) => vec![files::keyring(user)],
+            Step::DiskUser(host) => vec![files::disk_keyring(host)],
+            Step::FetchRecordsKey => vec![files::RECORDS_KEY.into()],
             Step::FetchLogin => vec![files::CLOUDS.into(), files::OPENRC.into()],
             Step::Admit(host, _) => vec![files::agent_secret(host)],
             _ => vec![],
@@ -274,6 +310,21 @@ impl fmt::Display for Step {
             Step::StartIscsi(at) => write!(f, "run the iSCSI gateway at {at}"),
             Step::StartDashboard(_, at) => write!(f, "serve the web page at {at}"),
             Step::StopDashboard(_) => write!(f, "serve no web page"),
+            Step::StartSteward(_) => write!(f, "run the steward"),
+            Step::DiskUser(host) => write!(f, "make the user for orders for the disks of {host}"),
+            Step::ServeDisks(_, true) => write!(f, "take the web page's orders for disks"),
+            Step::ServeDisks(_, false) => write!(f, "take no more orders for disks"),
+            Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),
+            Step::ConfigureSteward(_) => write!(f, "set targets, stores and schedules"),
+            Step::FetchRecordsKey => write!(f, "fetch the key for the cloud's records"),
+            Step::LinkSteward => write!(f, "let the steward into the cloud"),
+            Step::RestoreDisks(_, from) => write!(f, "restore the cloud's disks from {from}"),
+            Step::RestoreCloud(_, from) => write!(f, "restore the cloud's records from {from}"),
+            Step::DrainHost(host) => write!(f, "drain {host}"),
+            Step::ReturnHost(host) => write!(f, "give {host} back to the cloud"),
+            Step::SpareOsds(ids) => write!(f, "wait until the OSDs {ids:?} may stop"),
+            Step::ReleaseOsds(ids) => write!(f, "end the maintenance of the OSDs {ids:?}"),
+            Step::Reboot => write!(f, "reboot"),
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
             Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
             Step::KeepMembers(names) => write!(f, "remove the cloud's members but {}", names.join(", ")),

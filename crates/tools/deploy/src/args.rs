@@ -60,6 +60,12 @@ pub enum Command {
     Upgrade,
     /// End an upgrade: new formats are written from then on, and it cannot be rolled back
     Finalize,
+    /// Drain, reboot and await one host after another, while clients work
+    Reboot {
+        /// The hosts [default: all]
+        #[arg(value_name = "HOST")]
+        hosts: Vec<Target>,
+    },
     /// Show all hosts with their daemons
     Status,
     /// Write ceph.conf and the monitors' key of a new cluster

@@ -9,7 +9,11 @@ use deploy_core::facts::Host;
 use deploy_core::{Failure, Step, Target, files};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
+use std::time::{Duration, Instant};
 use tls::client_files;
+
+/// Some servers test their memory for minutes.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(1200);
 
 fn side_by_side<T: Send, R: Send>(all: impl Iterator<Item = T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
     std::thread::scope(|scope| {
@@ -72,7 +76,33 @@ impl<'a> Fleet<'a> {
             });
             done.err().map(|e| wire::failure(e).on(name))
         });
-        Ok(ends.into_iter().flatten().collect())
+        let mut failures: Vec<Failure> = ends.into_iter().flatten().collect();
+        if let Some((name, _)) =
+            stage.iter().find(|(_, steps)| failures.is_empty() && steps.contains(&Step::Reboot))
+        {
+            failures.extend(self.await_boot(name).err().map(|failure| failure.on(name)));
+        }
+        Ok(failures)
+    }
+
+    /// Connects anew to a host that was told to reboot. It answers as such only after the reboot.
+    fn await_boot(&mut self, name: &str) -> Result<(), Failure> {
+        let ((target, _), began) = (self.links.remove(name).expect("it has taken a step"), Instant::now());
+        let link = loop {
+            match self.look_at(&target, &Request::Look(None)) {
+                Ok((link, host)) if !host.is_rebooting => break link,
+                _ if began.elapsed() < BOOT_TIMEOUT => std::thread::sleep(Duration::from_secs(1)),
+                _ => {
+                    let why = format!("it is not back after {} minutes", BOOT_TIMEOUT.as_secs() / 60);
+                    return Err(Failure::new(
+                        why,
+                        format!("start it, and then: loligo deploy reboot {name}"),
+                    ));
+                }
+            }
+        };
+        self.links.insert(name.to_owned(), (target, link));
+        Ok(())
     }
 }
 

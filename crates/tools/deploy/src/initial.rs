@@ -1,8 +1,8 @@
 //! The first resources of a new cloud: flavors, networks, a security group and images. Flavors and networks
 //! have DevStack's names. Each function leaves alone what an earlier run has made.
 
-use crate::api::{Api, Login};
 use anyhow::{Context, ensure};
+use cloud_client::{Api, Login};
 use deploy_core::initial::Resource;
 pub use deploy_core::initial::{FirstNetworks, PUBLIC};
 use deploy_core::{Failure, files};

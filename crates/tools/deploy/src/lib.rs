@@ -4,7 +4,6 @@
 //! one ssh session a host (`link`, `fleet`), and the other end of that session (`host`). That end is this
 //! same program, so a host needs no Python and no repository. It also makes itself a package (`package`).
 
-pub mod api;
 mod args;
 pub mod client_lib;
 pub mod cloud_needs;

@@ -1,6 +1,5 @@
 //! One command from its beginning to its end: look, plan, ask, do.
 
-use crate::api::Login;
 use crate::args::{Args, Command};
 use crate::fleet::Fleet;
 use crate::folder::Folder;
@@ -11,6 +10,7 @@ use crate::{host, initial};
 use anyhow::Context;
 use cephx::{AuthName, KeyType, Keyring};
 use clap::CommandFactory;
+use cloud_client::Login;
 use deploy_core::conf::Conf;
 use deploy_core::{Failure, Plan, Planner, Stage, Target, World, files};
 use std::collections::BTreeMap;
@@ -151,6 +151,9 @@ fn words(stage: &Stage) -> Vec<(&str, String)> {
         }
         Stage::WriteConf(_) => format!("write {}", files::CONF),
         Stage::NewMonKey => format!("write {}", files::MON),
+        Stage::NewBackupKey(file) => {
+            format!("write {file}; keep a copy elsewhere, since no backup opens without it")
+        }
         Stage::Delete(file) => format!("delete {file}"),
         Stage::Forget(host) => format!("forget the host {host}"),
         Stage::SetVlanRanges(ranges) => format!("set the VLAN ranges: {ranges}"),
@@ -190,6 +193,11 @@ fn carry_out(
                 let name = AuthName::parse("mon.").context("the monitors' name")?;
                 let keyring = Keyring::generate(name, KeyType::Aes, &[("mon", "allow *")], &runtime::System);
                 folder.store(files::MON, &keyring.to_string())?;
+            }
+            Stage::NewBackupKey(file) => {
+                let mut key = [0; 32];
+                runtime::System::random(&mut key);
+                folder.store(file, &(key.map(|byte| format!("{byte:02x}")).concat() + "\n"))?;
             }
             Stage::Delete(file) => std::fs::remove_file(file).with_context(|| file.clone())?,
             Stage::Forget(host) => folder.note_host(host, None)?,

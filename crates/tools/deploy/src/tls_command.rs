@@ -1,7 +1,7 @@
-//! `loligo tls`: switches a running cloud to TLS, and gives it the operator's certificate.
+//! `loligo tls`: switches a running cloud to TLS, gives it the operator's certificate, or new CAs.
 
-use crate::api::{Api, Login};
 use anyhow::{Context, ensure};
+use cloud_client::{Api, Login};
 use runtime::say;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,10 @@ use tls_core::api::{Status, Update};
 const PATH: &str = "/compute/tls";
 /// Each member serves TLS within this time of the first.
 const SPREAD: Duration = Duration::from_secs(10);
+/// A running agent has learned the new CA, and said so, within this time.
+const AGENTS: Duration = Duration::from_secs(45);
+/// Each member looks at its settings several times within this time.
+const SWITCH: Duration = Duration::from_secs(2);
 
 /// The command line.
 #[derive(Debug, clap::Args)]
@@ -48,6 +52,15 @@ enum Command {
         /// Serve only certificates of the cloud's own CA again
         #[arg(long, conflicts_with = "cert")]
         remove: bool,
+    },
+    /// Make new CAs, and write them with the old ones beside the openrc; hand those files out, then --finish
+    ReplaceCas {
+        /// Serve certificates of the new CAs, and forget the old ones
+        #[arg(long)]
+        finish: bool,
+        /// Also if a compute host has not heard of them; it then needs a new secret
+        #[arg(long, requires = "finish")]
+        force: bool,
     },
 }
 
@@ -97,6 +110,34 @@ async fn set_certificate(openrc: &Path, chain: Option<&Path>, key: Option<&Path>
     update(&login.open().await?, Update { certificate, ..Update::default() }).await
 }
 
+/// Each step may be repeated, so a run that is cut off can be.
+async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result<Status> {
+    let take = async |step: &str| {
+        let api = Login::read(openrc)?.open().await?;
+        api.ask("POST", &format!("{PATH}/cas"), json!({"step": step, "force": force})).await?;
+        let status = show(&api).await?;
+        client_files::secure(openrc, status.ca.as_ref().context("the cloud names no CA")?)?;
+        anyhow::Ok(status)
+    };
+    if !finish {
+        let status = take("prepare").await?;
+        say::line(
+            "ca.pem and console-ca.pem have the old and the new CAs. Give them to all clients, and run `loligo \
+             deploy apply` or `loligo up` for the steward and the S3 gateways. Then repeat this with --finish",
+        )?;
+        return Ok(status);
+    }
+    let began = Instant::now();
+    let is_prepared = show(&Login::read(openrc)?.open().await?).await?.ca.and_then(|ca| ca.other_fingerprint);
+    ensure!(is_prepared.is_some(), "no new CAs are prepared: run this without --finish first");
+    while let Err(e) = take("switch").await {
+        ensure!(began.elapsed() < AGENTS, "{e:#}\nStart that agent, or give --force");
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    tokio::time::sleep(SWITCH).await;
+    take("forget").await
+}
+
 /// Runs the command, and prints the settings that hold after it.
 pub async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
     let status = match command {
@@ -104,6 +145,7 @@ pub async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
         Command::Enable { allow_plain, names } => {
             enable(&openrc, if allow_plain { Mode::Optional } else { Mode::Required }, names).await?
         }
+        Command::ReplaceCas { finish, force } => replace_cas(&openrc, finish, force).await?,
         Command::Certificate { cert, key, .. } => {
             set_certificate(&openrc, cert.as_deref(), key.as_deref()).await?
         }
@@ -115,6 +157,9 @@ pub async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
     })?;
     if let Some(roots) = &status.ca {
         say::line(&format!("CA: SHA-256 {}", roots.fingerprint))?;
+        if let Some(other) = &roots.other_fingerprint {
+            say::line(&format!("also trusted until `replace-cas --finish`: SHA-256 {other}"))?;
+        }
     }
     if !status.names.is_empty() {
         say::line(&format!("extra names: {}", status.names.join(", ")))?;

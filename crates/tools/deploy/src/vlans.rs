@@ -1,7 +1,7 @@
 //! Makes the cloud's segment ranges equal to `[vlan_ranges]`. Those that somebody made by the API stay.
 
-use crate::api::{Api, Login};
 use anyhow::Context;
+use cloud_client::{Api, Login};
 use deploy_core::vlans::VlanRanges;
 use deploy_core::{Failure, files};
 use serde_json::{Value, json};

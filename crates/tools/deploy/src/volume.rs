@@ -26,6 +26,14 @@ enum Command {
     /// The commands of stock's `lvm`. They make GPT partitions, not logical volumes
     #[command(subcommand)]
     Lvm(Lvm),
+    /// Ask the disks of this host's OSDs for their health, by smartctl. A timer calls this
+    Smart {
+        /// The folder that has the OSDs' folders
+        #[arg(long, default_value = "/var/lib/ceph/osd")]
+        osds: std::path::PathBuf,
+    },
+    /// Report this host's disks to the web page, and do what it orders. A unit calls this
+    Serve,
     /// Wait for an OSD's disks, unlock them, and mount them. Its unit calls this
     Prestart {
         /// The OSD's number
@@ -117,6 +125,8 @@ fn create(all: &[Disks]) -> anyhow::Result<()> {
 
 fn run(command: Command) -> anyhow::Result<()> {
     match command {
+        Command::Smart { osds } => host::collect_smart(&osds)?,
+        Command::Serve => host::serve_orders()?,
         Command::Prestart { id } => host::prestart(id)?,
         Command::Lvm(Lvm::List) => show::osds(&host::look(None)?).iter().for_each(|line| println!("{line}")),
         Command::Lvm(Lvm::Zap { device }) => _ = host::take(&Step::Zap(device), &Files::new())?,

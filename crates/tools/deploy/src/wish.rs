@@ -216,6 +216,9 @@ pub fn of(command: Command) -> Result<Wish, String> {
         Command::Apply { file } => apply(&file)?,
         Command::Upgrade => once(vec![], Reach::All, |p, _| p.upgrade()),
         Command::Finalize => once(vec![], Reach::All, |p, _| p.finalize()).with_yes(),
+        Command::Reboot { hosts } => {
+            once(hosts, Reach::All, |p, names| p.reboot(names, &runtime::short_host()))
+        }
         Command::Status => Wish::new(&[], Reach::All, Work::Show(show::status)),
         Command::New { mons, public_network: public, cluster_network: cluster, fsid, .. } => {
             once(mons.hosts, Reach::Named, move |p, names| {

@@ -37,6 +37,8 @@ enum Command {
     ObjectstoreTool(osd::tool::Args),
     /// Serve images by iSCSI: run a gateway, and manage exports and logins
     Iscsi(iscsi::Args),
+    /// Run the daemon that copies the peers' mirrored images to this site
+    RbdMirror(rbd_mirror::Args),
     /// Serve buckets by S3: prepare pools, run a gateway, check the store
     S3(s3::Args),
     /// Manage the users, keys, quotas and buckets of S3 (command line of radosgw-admin, in part)
@@ -46,6 +48,16 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Say who is told of problems, by mail or webhook
+    Notify(steward::cli::notify::Args),
+    /// Run backups, snapshots and their upkeep at set times
+    Schedule(steward::cli::schedule::Args),
+    /// Make, verify and restore backups in a folder or an S3 bucket
+    Backup(steward::cli::backup::Args),
+    /// Run the daemon that sends messages and runs schedules
+    Steward(steward::cli::steward::Args),
+    /// Pack this host's logs and the cluster's state, without secrets
+    SupportBundle(steward::bundle::Args),
     /// Serve the web page of a cluster without a cloud
     Dashboard(dashboard::Args),
     /// Make a Debian package of this program
@@ -167,11 +179,23 @@ fn run() -> anyhow::Result<()> {
             heap::give_back_soon();
             block_on(iscsi::run(args))
         }
+        Command::RbdMirror(args) => {
+            heap::give_back_soon();
+            block_on(rbd_mirror::run(args))
+        }
         Command::S3(args) => {
             heap::give_back_soon();
             block_on(s3::run(args))
         }
         Command::RadosgwAdmin { args } => block_on(s3::radosgw_admin(args)),
+        Command::Notify(args) => block_on(steward::cli::notify::run(args)),
+        Command::Schedule(args) => block_on(steward::cli::schedule::run(args)),
+        Command::Backup(args) => block_on(steward::cli::backup::run(args)),
+        Command::Steward(args) => {
+            heap::give_back_soon();
+            block_on(steward::cli::steward::run(args))
+        }
+        Command::SupportBundle(args) => block_on(steward::bundle::run(args)),
         Command::Dashboard(args) => {
             heap::stay_small();
             block_on(dashboard::run(args))

@@ -6,6 +6,7 @@ use super::spec::Names;
 use rados::{Conf, Local, OsdFlags, Pool, Rados};
 use rbd::{LocalImage, Open, directory, overrides};
 use runtime::say::aside;
+use serde_json::Value;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -52,6 +53,20 @@ impl Call {
         })?;
         local.open_admin();
         Ok(self.local.get_or_init(|| local).clone())
+    }
+
+    /// The manager's answer to a command, as JSON; null if it has none.
+    pub async fn ask_manager(&self, command: Value) -> Result<Value, Fail> {
+        let teller = self.conf.teller().await.tried("rbd: couldn't connect to the cluster")?;
+        let answer = teller.manager(None, command.to_string(), Default::default()).await;
+        if answer.code < 0 {
+            let (errno, prefix) = (Errno::new(-answer.code), command["prefix"].as_str().unwrap_or_default());
+            return Err(Fail::new(
+                errno,
+                format!("rbd: {prefix} failed: {}: {}", errno_text(errno), answer.outs),
+            ));
+        }
+        Ok(serde_json::from_slice(&answer.outbl).unwrap_or_default())
     }
 
     /// An option of images: what was set, or stock's default.

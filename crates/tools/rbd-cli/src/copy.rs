@@ -3,6 +3,7 @@
 use super::call::Call;
 use super::fail::{Done, Fail, Tried};
 use super::image::{how, named};
+use super::mirror;
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
 use rbd::Create;
@@ -31,7 +32,8 @@ pub async fn clone(call: &Call) -> Done {
         let how = how(call, &pool, Some(like)).await?;
         image.clone_to(&snap, &pool, &to.image, &how, version).await.tried("rbd: clone error")
     })
-    .await
+    .await?;
+    mirror::enable_new(call, &to).await
 }
 
 /// `rbd flatten`
@@ -55,7 +57,8 @@ pub async fn copy(call: &Call) -> Done {
         let step = |done, all| progress.step(done, all);
         progress.end(image.copy_to(&pool, &to.image, &how, piece, step).await).tried("rbd: copy failed")
     })
-    .await
+    .await?;
+    mirror::enable_new(call, &to).await
 }
 
 /// `rbd deep copy`
@@ -71,5 +74,6 @@ pub async fn deep_copy(call: &Call) -> Done {
             .end(image.deep_copy_to(&pool, &to.image, &how, flat, step).await)
             .tried("rbd: deep copy failed")
     })
-    .await
+    .await?;
+    mirror::enable_new(call, &to).await
 }

@@ -60,6 +60,11 @@ impl<T> Tried<T> for Result<T, Errno> {
     }
 }
 
+/// Says what was tried, below the reason.
+pub fn explain(what: &'static str) -> impl Fn(rbd::mirror::Error) -> Fail + Copy {
+    move |e| Fail::new(e.errno, e.reason.map(|reason| format!("rbd: {reason}")).unwrap_or_default()).and(what)
+}
+
 /// The errno of an I/O error on a file.
 pub fn io_errno(e: &std::io::Error) -> Errno {
     Errno::new(e.raw_os_error().filter(|n| *n > 0).unwrap_or(Errno::EIO.code()))

@@ -2,6 +2,7 @@
 
 use super::call::Call;
 use super::fail::{Done, Fail, Tried};
+use super::mirror;
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
 use rados::{Local, Pool, Rados};
@@ -33,8 +34,8 @@ pub async fn how(call: &Call, pool: &Pool<Local>, like: Option<Create>) -> Resul
         aside("rbd: image format 1 is deprecated");
         return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: images of format 1 cannot be made"));
     }
-    if args.is("mirror-image-mode") {
-        return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: mirroring is not in loligo's rbd"));
+    if let Some(mode) = args.text("mirror-image-mode") {
+        mirror::check_new(call, pool, mode).await?;
     }
     let by_size = || args.number("object-size").map(|size| (size as f64).log2().round() as u64);
     if let Some(order) = args.number("order").or_else(by_size) {
@@ -112,6 +113,7 @@ pub async fn create(call: &Call) -> Done {
     call.follow_pool(&pool).await?;
     let how = how(call, &pool, None).await?;
     directory::create(&pool, &names.image, size, &how).await.tried("rbd: create error")?;
+    mirror::enable_new(call, &names).await?;
     if !args.is("thick-provision") {
         return Ok(());
     }
@@ -151,6 +153,9 @@ pub fn not_removed(e: Errno, else_say: &str) -> Fail {
         }
         Errno::EBUSY => {
             "rbd: error: image still has watchers\nThis means the image is still open or the client using it crashed. Try again after closing/unmapping it or waiting 30s for the crashed client to timeout."
+        }
+        Errno::EROFS => {
+            "rbd: error: the image is a mirrored copy\nRemove the primary image, or promote this one."
         }
         Errno::EMLINK => {
             "rbd: error: image belongs to a group\nRemove the image from the group and try again."

@@ -190,7 +190,8 @@ pub async fn import(call: &Call) -> Done {
         Some(2) => work.with_snaps(&mut source, how).await,
         _ => work.content(&mut source, how).await,
     };
-    progress.end(done).tried(failed)
+    progress.end(done).tried(failed)?;
+    super::mirror::enable_new(call, &names).await
 }
 
 struct Import<'a> {

@@ -179,18 +179,17 @@ async fn origin(image: &LocalImage, s: &mut Sheet) -> Result<(), Errno> {
     Ok(())
 }
 
-/// An image of a stock cluster may be mirrored. That is shown, though nothing here can change it.
 async fn mirroring(image: &LocalImage, s: &mut Sheet) -> Result<(), Errno> {
     let has = |bit| image.header().has(bit);
     let Some(m) = image.mirror().await?.or_else(|| has(feature::JOURNALING).then(Mirror::default)) else {
         return Ok(());
     };
-    let by_snapshots = m.mode != 0;
+    let by_snapshots = m.is_by_snapshots();
     let mode = if by_snapshots { "snapshot" } else { "journal" };
-    let state = ["disabling", "enabled", "disabled"].get(usize::from(m.state)).unwrap_or(&"unknown");
-    let mut fields = Fields::new().with("mode", mode).with("state", *state);
+    let state = rbd::mirror::ImageState::of(m.state).map_or("unknown", |state| state.word());
+    let mut fields = Fields::new().with("mode", mode).with("state", state);
     s.text.push_str(&format!("\tmirroring state: {state}\n"));
-    if *state != "disabled" {
+    if state != "disabled" {
         // (With journals, only the journal itself knows which side is the primary one.)
         let primary = by_snapshots.then(|| !has(feature::NON_PRIMARY));
         fields = fields.with("global_id", m.global_id.as_str()).maybe("primary", primary);

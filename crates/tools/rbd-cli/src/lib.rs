@@ -23,6 +23,7 @@ mod lock;
 mod merge;
 mod meta;
 mod migration;
+mod mirror;
 mod pool;
 mod print;
 mod settings;
@@ -180,6 +181,7 @@ async fn dispatch(call: &Call) -> Done {
         "trash remove" => trash::remove(call).await,
         "trash restore" => trash::restore(call).await,
         "watch" => watch::watch(call).await,
+        other if other.starts_with("mirror ") => mirror::run(call).await,
         other => Err(Fail::new(Errno::EOPNOTSUPP, format!("rbd: {other} is not here"))),
     }
 }

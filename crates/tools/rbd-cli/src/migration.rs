@@ -1,7 +1,7 @@
 //! `rbd migration`, and its lines in `rbd status`.
 
 use super::call::{Call, pool_name};
-use super::fail::{Done, Fail, Tried};
+use super::fail::{Done, Fail, Tried, explain};
 use super::image::{how, named};
 use super::print::{Fields, Progress};
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
@@ -11,11 +11,6 @@ use rbd::migration::{self, Location};
 use rbd::{Header, LocalImage, Open};
 use runtime::say::aside;
 use types::{Errno, PoolId, SnapId};
-
-/// Says what was tried, below the reason.
-fn explain(what: &'static str) -> impl Fn(migration::Error) -> Fail {
-    move |e| Fail::new(e.errno, e.reason.map(|reason| format!("rbd: {reason}")).unwrap_or_default()).and(what)
-}
 
 /// `rbd migration prepare`
 pub async fn prepare(call: &Call) -> Done {

@@ -91,7 +91,7 @@ async fn kind(image: &LocalImage, namespace: &SnapNamespace) -> Result<(Fields, 
             let text = format!("trash ({original})");
             (Fields::new().with("type", "trash").with("original_name", original), text)
         }
-        snap_ns::MIRROR => typed("mirror"),
+        snap_ns::MIRROR => super::mirror::describe_snap(namespace).unwrap_or_else(|| typed("mirror")),
         _ => typed("unknown"),
     })
 }

@@ -1,6 +1,6 @@
 //! `loligo down` and `loligo status`: stopping and looking at a cluster of `loligo up`.
 
-use crate::layout::{DASHBOARD, Layout, S3};
+use crate::layout::{DASHBOARD, Layout, S3, STEWARD};
 use crate::process;
 use crate::up_cloud::{self, Settings};
 use runtime::say;
@@ -17,16 +17,18 @@ pub struct DirArgs {
 
 /// Each kind before those that it needs to say goodbye.
 fn daemons(layout: &Layout) -> Vec<String> {
-    let gateway = crate::up_s3::is_wanted(layout).then(|| S3.to_owned());
+    let optional = [STEWARD, S3].into_iter().filter(|name| layout.home(name).is_dir()).map(str::to_owned);
     let of_kind = |kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}"));
-    gateway.into_iter().chain(["mds", "osd", "mon"].into_iter().flat_map(of_kind)).collect()
+    optional.chain(["mds", "osd", "mon"].into_iter().flat_map(of_kind)).collect()
 }
 
 /// Shuts down the servers of a cloud, and stops every daemon.
 pub async fn down(args: DirArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
     process::stop(&layout, DASHBOARD);
-    let mut stopped = match Settings::load(&layout)? {
+    // It would report all that follows.
+    let mut stopped = usize::from(process::stop(&layout, STEWARD));
+    stopped += match Settings::load(&layout)? {
         Some(cloud) => up_cloud::down(&layout, &Progress::start(), &cloud).await?,
         None => 0,
     };

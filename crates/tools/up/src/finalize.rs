@@ -5,7 +5,7 @@ use crate::monitors;
 use crate::process;
 use crate::up_cloud::Settings;
 use anyhow::{Context, ensure};
-use deploy::api::Api;
+use cloud_client::Api;
 use levels::Status;
 use monc::Commander;
 use runtime::say;

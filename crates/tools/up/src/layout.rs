@@ -19,6 +19,9 @@ pub const DASHBOARD: &str = "dashboard";
 /// The S3 gateway. It is no daemon of the cluster either.
 pub const S3: &str = "s3";
 
+/// The steward's name as a daemon.
+pub const STEWARD: &str = "steward";
+
 /// A cluster's folder.
 #[derive(Debug, Clone)]
 pub struct Layout {
@@ -116,7 +119,7 @@ impl Layout {
     /// A daemon's pid file.
     pub fn pid_file(&self, daemon: &str) -> PathBuf {
         match daemon {
-            DASHBOARD | S3 => self.home(daemon).join("pid"),
+            DASHBOARD | S3 | STEWARD => self.home(daemon).join("pid"),
             _ => self.dir.join("run").join(format!("{daemon}.pid")),
         }
     }

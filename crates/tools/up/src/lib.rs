@@ -13,6 +13,7 @@ mod up_cloud;
 mod up_dashboard;
 mod up_fs;
 mod up_s3;
+mod up_steward;
 
 pub use down::{DirArgs, down, status};
 pub use finalize::{FinalizeArgs, finalize};

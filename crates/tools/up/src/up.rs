@@ -8,7 +8,7 @@ use crate::monitors;
 use crate::process::{self, PATIENCE};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
-use crate::{up_dashboard, up_fs, up_s3};
+use crate::{up_dashboard, up_fs, up_s3, up_steward};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use monc::Commander;
@@ -65,6 +65,9 @@ pub struct UpArgs {
     /// Also start an S3 gateway, and write the keys of its first user into DIR/s3rc
     #[arg(long, conflicts_with = "ceph_conf")]
     s3: bool,
+    /// Also start the steward, for `loligo notify`, `schedule` and `backup`
+    #[arg(long, conflicts_with = "ceph_conf")]
+    steward: bool,
     #[command(flatten)]
     cloud: CloudArgs,
 }
@@ -322,6 +325,10 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
     ensure!(!args.s3 || other_cluster.is_none(), "--s3: this folder has a cloud on another cluster");
+    ensure!(
+        !args.steward || other_cluster.is_none(),
+        "--steward: this folder has a cloud on another cluster"
+    );
     if other_cluster.is_none() {
         storage(&layout, &progress, &args).await?;
     }
@@ -330,6 +337,9 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     }
     if args.s3 || up_s3::is_wanted(&layout) {
         up_s3::start(&layout, &progress, cloud.is_some()).await?;
+    }
+    if args.steward || up_steward::is_wanted(&layout) {
+        up_steward::start(&layout, &progress, cloud.is_some()).await?;
     }
     let mut page = None;
     if cloud.is_none() {

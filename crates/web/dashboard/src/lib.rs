@@ -5,6 +5,7 @@
 
 mod certificate;
 mod logins;
+mod manage;
 mod object_store;
 mod site;
 

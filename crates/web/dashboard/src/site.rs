@@ -1,7 +1,7 @@
 //! [`StorageSite`]: the storage's pages behind a login. Sessions are random numbers in this process's memory.
 
 use crate::logins::{Logins, User};
-use crate::object_store;
+use crate::{manage, object_store};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_core::Fault;
@@ -57,7 +57,8 @@ impl StorageSite {
 
     async fn login(&self, visit: &Visit) -> Response {
         let fields = [
-            Field::text("user", "Ceph user").hint("Such as client.admin. Its caps say what you see."),
+            Field::text("user", "Ceph user")
+                .hint("Such as client.admin. Its caps say what you see and change."),
             Field::password("key", "Key").hint("\"ceph auth get-key USER\" prints it."),
         ];
         let mut form = Form::new(visit, "Log in", fields);
@@ -84,13 +85,15 @@ impl Site for Shared {
         let key = digest(visit.session.as_deref().ok_or_else(Fault::unauthorized)?);
         let user = site.sessions.borrow().get(&key).ok_or_else(Fault::unauthorized)?.1.clone();
         (visit.chrome.user, visit.chrome.user_id) = (user.name.clone(), user.name.clone());
-        visit.chrome.nav = [storage::nav()].into_iter().chain(object_store::nav(&user.rados())).collect();
+        visit.chrome.nav =
+            [storage::nav(), manage::nav()].into_iter().chain(object_store::nav(&user.rados())).collect();
         match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
             [] => Ok(Response::Redirect(storage::ROOT.into())),
             ["logout"] if visit.is_post() => {
                 site.sessions.borrow_mut().remove(&key);
                 Ok(Response::Logout)
             }
+            ["manage", rest @ ..] => Box::pin(manage::route(user.rados(), visit, rest)).await,
             ["s3", rest @ ..] => Box::pin(object_store::route(user.rados(), visit, rest)).await,
             ["storage", rest @ ..] => {
                 let cluster = Cluster { fsid: None, observer: user.observer.clone(), impact: None };

@@ -107,6 +107,45 @@ pub fn advice(code: &str) -> &'static str {
         "MDS_SLOW_METADATA_IO" | "MDS_SLOW_REQUEST" | "MDS_TRIM" => {
             "Check the PGs and OSDs of the metadata pool. `ceph tell mds.NAME ops` shows what waits."
         }
+        "MON_QUORUM_LOST" => {
+            "All I/O stops soon. Start the monitors that are down, and check the network between them. If most \
+             are lost for good, follow the manual's page on recovery."
+        }
+        "DEVICE_HEALTH" | "DEVICE_WEAR" => {
+            "`ceph device get-health-metrics DEVICE` has the details. Replace the disk: `loligo deploy osd replace \
+             ID HOST:DISK`."
+        }
+        "CLOUD_DOWN" => {
+            "Guests run on, but nothing can be changed. Start the cloud's nodes: more than half must be up. If it \
+             refuses the steward's login, run `loligo deploy apply` again."
+        }
+        "CLOUD_MEMBER_DOWN" => {
+            "The API works only while more than half of them are up. Start the member again, or, if it is lost \
+             for good, run `loligo cloud member remove NAME` and add a new one."
+        }
+        "CLOUD_HOST_DOWN" => {
+            "Check the host, and its unit `loligo-agent`. For maintenance: `loligo cloud host drain NAME`."
+        }
+        "CLOUD_BACKEND_DOWN" => "Check the backend's cluster and pool: `loligo cloud backend check`.",
+        "GATEWAY_DOWN" => "Check its host, and start it again. `loligo deploy status` shows all daemons.",
+        "CERTIFICATE_EXPIRING" => {
+            "Renew it. The cloud's own is replaced by `loligo tls certificate`, and a gateway's in its file."
+        }
+        "BACKUP_FAILED" | "SNAPSHOT_FAILED" => {
+            "Mend the cause, then `loligo schedule run NAME`. The steward's log has each item's error."
+        }
+        "SCHEDULE_OVERDUE" => "Read the steward's log. If the job is only slow, run it less often.",
+        "SCHEDULE_MISSED" => {
+            "No steward ran, the clock was set, or a run took too long. The next run in time ends this."
+        }
+        "NOTIFY_FAILED" => "Messages wait for this target. Mend it, and try it by `loligo notify test NAME`.",
+        "STEWARD_DOWN" => {
+            "No message is sent, and no schedule runs. Start `loligo-steward@` on a monitor's host."
+        }
+        "RBD_MIRROR_FAILING" => {
+            "Copies at this site fall behind. See `rbd mirror pool status --verbose POOL`."
+        }
+        "STEWARD_SETTINGS" => "Set the named entry again, or remove it by `ceph config-key rm KEY`.",
         "FS_INLINE_DATA_DEPRECATED" => "Turn it off: `ceph fs set FS inline_data false`.",
         code if code.starts_with("MDS_CLIENT") => {
             "Check the named client's host and network. If it is dead: `ceph tell mds.NAME client evict \

@@ -13,6 +13,7 @@ mod form;
 pub mod format;
 mod frame;
 mod live;
+pub mod plots;
 mod table;
 mod view;
 mod visit;

@@ -27,6 +27,8 @@ pub const KEPT_HEADERS: &[&str] = &[
     "x-openstack-request-id",
     "x-service-token",
     "x-subject-token",
+    "openstack-auth-receipt",
+    "x-loligo-ca-sha256",
     levels::HEADER,
 ];
 

@@ -1,4 +1,4 @@
-//! [`Client`]: asks one server of ours. A plain request has a connection of its own, unless the client is
+//! [`Client`]: asks one server. A plain request has a connection of its own, unless the client is
 //! told to keep them. Connections with TLS are used again.
 
 use crate::stream::{Body, Out, Reply, Source, Unread};
@@ -15,10 +15,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tls::{Connector, Stream};
-use tls_core::Fingerprint;
+use tls_core::Pins;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use url::{Position, Url};
 
 /// Bytes of an answer: all servers of a large host fit, with their user data.
 const BODY_MAX: usize = 64 << 20;
@@ -47,6 +48,8 @@ impl Pool {
 #[derive(Clone, Debug)]
 pub struct Client {
     authority: String,
+    /// For the header `Host`.
+    host: String,
     /// Stands before each request's path.
     base: String,
     patience: Duration,
@@ -54,6 +57,7 @@ pub struct Client {
     /// Clones share it.
     pool: Option<Arc<Pool>>,
     detects_dead_peers: bool,
+    body_max: usize,
 }
 
 impl Client {
@@ -63,13 +67,49 @@ impl Client {
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
         let (authority, base) = (authority.to_owned(), base.to_owned());
-        Some(Client { authority, base, patience, tls: None, pool: None, detects_dead_peers: false })
+        let host = authority.clone();
+        Some(Client {
+            authority,
+            host,
+            base,
+            patience,
+            tls: None,
+            pool: None,
+            detects_dead_peers: false,
+            body_max: BODY_MAX,
+        })
+    }
+
+    /// A client for the server of another's URL, whose path does not count. With `https` it trusts the CAs in
+    /// a PEM text, or else this machine's. It uses its connections again.
+    pub fn foreign(url: &Url, cas: Option<&str>, patience: Duration) -> io::Result<Client> {
+        let (name, port) = url.host_str().zip(url.port_or_known_default()).ok_or(ErrorKind::InvalidInput)?;
+        let secure = || {
+            let cas = cas.map_or_else(tls::system_cas, |cas| Ok(cas.to_owned()))?;
+            Connector::foreign(name.trim_matches(['[', ']']), &cas).map(Arc::new)
+        };
+        Ok(Client {
+            authority: format!("{name}:{port}"),
+            host: url[Position::BeforeHost..Position::AfterPort].to_owned(),
+            base: String::new(),
+            patience,
+            tls: (url.scheme() == "https").then(secure).transpose()?,
+            pool: Some(Arc::default()),
+            detects_dead_peers: false,
+            body_max: BODY_MAX,
+        })
     }
 
     /// A request fails within seconds when the server's machine falls silent, also one that waits for news.
     #[must_use]
     pub fn detecting_dead_peers(self) -> Client {
         Client { detects_dead_peers: true, ..self }
+    }
+
+    /// It takes answers of up to so many bytes.
+    #[must_use]
+    pub fn with_body_max(self, body_max: usize) -> Client {
+        Client { body_max, ..self }
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {
@@ -93,7 +133,7 @@ impl Client {
     }
 
     /// A client for the same URL that speaks only TLS, and only to a server of this CA.
-    pub fn pinned(&self, ca: Fingerprint) -> Client {
+    pub fn pinned(&self, ca: Pins) -> Client {
         Client { tls: Some(Arc::new(Connector::new(ca))), ..self.keeping_connections() }
     }
 
@@ -121,7 +161,7 @@ impl Client {
         body: Bytes,
     ) -> io::Result<Answer> {
         let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
-        let head = headers.iter().fold(head.header(HOST, &self.authority), |h, (n, v)| h.header(*n, *v));
+        let head = headers.iter().fold(head.header(HOST, &self.host), |h, (n, v)| h.header(*n, *v));
         let request = head.body(Full::new(body)).map_err(|e| io::Error::new(ErrorKind::InvalidInput, e))?;
         timeout(self.patience, self.exchange(request)).await?
     }
@@ -138,7 +178,7 @@ impl Client {
         let (to, pieces) = mpsc::channel(1);
         let length = file.as_ref().map_or(Some(0), |file| file.length()).ok_or(ErrorKind::InvalidInput)?;
         let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
-        let head = headers.iter().fold(head.header(HOST, &self.authority), |h, (n, v)| h.header(*n, *v));
+        let head = headers.iter().fold(head.header(HOST, &self.host), |h, (n, v)| h.header(*n, *v));
         let request = head.body(Out::File(Source { length, pieces })).map_err(io::Error::other)?;
         let stream = timeout(self.patience, self.open()).await??;
         let (mut sender, connection) =
@@ -193,7 +233,7 @@ impl Client {
     async fn exchange(&self, request: Request) -> io::Result<Answer> {
         let (sender, response) = self.send(request).await?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, BODY_MAX).collect().await.map_err(io::Error::other)?.to_bytes();
+        let body = Limited::new(body, self.body_max).collect().await.map_err(io::Error::other)?.to_bytes();
         let status = head.status.as_u16();
         if let Some(pool) = self.pool.as_ref().filter(|_| status < 400) {
             pool.idle().push((sender, Instant::now()));

@@ -258,7 +258,7 @@ fn client(server: &Server) -> Client {
 fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too() {
     let (tls, ca) = with_certificate();
     run_with(Limits::default(), &tls, async |server| {
-        let (plain, secure) = (client(&server), client(&server).pinned(ca.clone()));
+        let (plain, secure) = (client(&server), client(&server).pinned(ca.clone().into()));
         for (client, scheme, offer) in [(&plain, "http", Some(ca.to_string())), (&secure, "https", None)] {
             let answer = client.ask("GET", "/", &[], Bytes::new()).await.unwrap();
             let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
@@ -301,7 +301,7 @@ fn agents_wait_apart_from_other_clients_and_a_tls_client_keeps_its_connection() 
             waiting.push(agent);
         }
         // A second connection would wait for the first one's permit.
-        let secure = client(&server).pinned(ca);
+        let secure = client(&server).pinned(ca.into());
         for _ in 0..3 {
             assert_eq!(secure.ask("GET", "/", &[], Bytes::new()).await.unwrap().status, 201);
         }
@@ -327,7 +327,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 async fn connect(server: &Server, ca: Option<&Fingerprint>) -> Box<dyn Stream> {
     let tcp = TcpStream::connect(server.addr()).await.unwrap();
     match ca {
-        Some(ca) => Connector::new(ca.clone()).connect(tcp).await.unwrap(),
+        Some(ca) => Connector::new(ca.clone().into()).connect(tcp).await.unwrap(),
         None => Box::new(tcp),
     }
 }

@@ -1,6 +1,6 @@
 //! Requests and responses of `/compute/tls`, and of an agent's routes for TLS.
 
-use crate::{Fingerprint, Identity, Mode, Validity};
+use crate::{Fingerprint, Identity, Mode, Pins, Validity};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// The body of `PUT /compute/tls`. What it leaves out stays as it is.
@@ -44,6 +44,16 @@ pub struct Roots {
     pub fingerprint: Fingerprint,
     /// For browsers that show consoles, as PEM.
     pub console: String,
+    /// While the CAs are replaced, both texts have two. This is that of `api`'s second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_fingerprint: Option<Fingerprint>,
+}
+
+impl Roots {
+    /// Of `api`.
+    pub fn pins(&self) -> Pins {
+        Pins(self.fingerprint.clone(), self.other_fingerprint.clone())
+    }
 }
 
 /// The response of `GET /compute/agents/{host}/ca-proof`.

@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 use std::str::FromStr;
 
-/// A server with TLS names its CA's [`Fingerprint`] in this header of each plain response.
+/// A server with TLS names its CA's [`Fingerprint`] in this header of each plain response. Over TLS, the
+/// cloud and an agent tell each other their [`Pins`] by it.
 pub const OFFER_HEADER: &str = "x-loligo-ca-sha256";
 
 /// The protocols that a port serves.
@@ -106,6 +107,40 @@ impl TryFrom<String> for Fingerprint {
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
+    }
+}
+
+/// The CAs that a client accepts: the one in use, and another while it replaces that, or is replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pins(pub Fingerprint, pub Option<Fingerprint>);
+
+impl Pins {
+    /// True for each of them.
+    pub fn has(&self, ca: &Fingerprint) -> bool {
+        self.0 == *ca || self.1.as_ref() == Some(ca)
+    }
+}
+
+impl From<Fingerprint> for Pins {
+    fn from(ca: Fingerprint) -> Pins {
+        Pins(ca, None)
+    }
+}
+
+impl FromStr for Pins {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Pins, String> {
+        match text.split_once(',') {
+            Some((used, other)) => Ok(Pins(used.parse()?, Some(other.parse()?))),
+            None => Ok(Pins(text.parse()?, None)),
+        }
+    }
+}
+
+impl fmt::Display for Pins {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f).and_then(|()| self.1.iter().try_for_each(|other| write!(f, ",{other}")))
     }
 }
 

@@ -3,7 +3,7 @@
 //! An agent that joined before has no fingerprint. It takes one when the cloud proves that it knows the
 //! agent's secret and has this CA.
 
-use crate::Fingerprint;
+use crate::{Fingerprint, Pins};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
@@ -16,12 +16,12 @@ fn mac(key: &str, text: &str) -> String {
 }
 
 /// The token of a new secret.
-pub fn new(secret: &str, ca: Option<&Fingerprint>) -> String {
+pub fn new(secret: &str, ca: Option<&Pins>) -> String {
     ca.map_or_else(|| secret.to_owned(), |ca| format!("{secret}.{ca}"))
 }
 
 /// The CA that a token pins. A token that was cut short is an error, never one without a CA.
-pub fn pinned(token: &str) -> Result<Option<Fingerprint>, String> {
+pub fn pinned(token: &str) -> Result<Option<Pins>, String> {
     token.split_once('.').map(|(_, ca)| ca.parse()).transpose()
 }
 
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn a_token_pins_its_ca_or_none() {
-        let ca = Fingerprint::of(b"ca");
+        let ca = Pins(Fingerprint::of(b"ca"), Some(Fingerprint::of(b"next")));
         let token = new("secret", Some(&ca));
         assert_eq!((pinned(&token), pinned(&new("secret", None))), (Ok(Some(ca)), Ok(None)));
         assert!(pinned(&token[..token.len() - 1]).is_err());

@@ -37,7 +37,7 @@ pub fn moved(text: &str, from: &Path, to: &Path) -> String {
 }
 
 /// Writes the CAs beside an `openrc`, and turns it and the `clouds.yaml` there from `http` to `https`. What
-/// says `https` already is left as it is, and so are the other clouds of `clouds.yaml`.
+/// says `https` already only gets the CAs' fingerprints. The other clouds of `clouds.yaml` stay as they are.
 pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
     let openrc = std::path::absolute(openrc)?;
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
@@ -49,17 +49,25 @@ pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
             public.with_context(|| path.display().to_string())?;
         }
     }
+    let pins = roots.pins().to_string();
     let (ca, yaml, text) = (openrc.with_file_name(CA), openrc.with_file_name("clouds.yaml"), read(&openrc));
     let Some(url) = variable(&text, "OS_AUTH_URL").filter(|url| url.starts_with("http://")) else {
-        return Ok(());
+        let line = |pins: &str| format!("{FINGERPRINT_VARIABLE}={pins}");
+        return match variable(&text, FINGERPRINT_VARIABLE).filter(|old| *old != pins) {
+            Some(old) if text.contains(&line(old)) => {
+                write_secret(&openrc, &text.replace(&line(old), &line(&pins)))
+            }
+            Some(_) => write_secret(&openrc, &format!("{}\nexport {}\n", text.trim_end(), line(&pins))),
+            None => Ok(()),
+        };
     };
     let https = url.replacen("http", "https", 1);
     // The `openrc` comes last: while it says `http`, the next call does it all again.
     if let Some(text) = secure_yaml(&read(&yaml), url, &https, &ca) {
         write_secret(&yaml, &text)?;
     }
-    let (text, ca, fingerprint) = (text.replace(url, &https), shell_word(&ca), &roots.fingerprint);
-    let added = format!("export OS_CACERT={ca}\nexport {FINGERPRINT_VARIABLE}={fingerprint}\n");
+    let (text, ca) = (text.replace(url, &https), shell_word(&ca));
+    let added = format!("export OS_CACERT={ca}\nexport {FINGERPRINT_VARIABLE}={pins}\n");
     write_secret(&openrc, &format!("{}\n{added}", text.trim_end()))
 }
 

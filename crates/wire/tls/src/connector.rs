@@ -1,5 +1,5 @@
-//! [`Connector`]: the client's side of TLS. It trusts one CA, which it knows by its fingerprint.
-//! [`connect_foreign`] is for others' servers.
+//! [`Connector`]: the client's side of TLS. It knows the cloud's CA by its fingerprint, and others' by their
+//! certificates.
 
 use crate::acceptor::Stream;
 use crate::provider::PROVIDER;
@@ -12,7 +12,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::io;
 use std::sync::Arc;
-use tls_core::Fingerprint;
+use tls_core::{Fingerprint, Pins};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -20,44 +20,58 @@ use tokio_rustls::TlsConnector;
 /// address at which they reach a member, nor on the operator's certificate.
 pub const INTERNAL_NAME: &str = "cloud.loligo.internal";
 
-/// Makes TLS 1.3 connections to the members of one cloud. Its clones share their sessions.
+/// The CAs that Debian trusts.
+const SYSTEM_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
+
+/// Makes TLS connections to the servers of one name. Its clones share their sessions.
 #[derive(Clone, Debug)]
-pub struct Connector(Arc<ClientConfig>);
+pub struct Connector(Arc<ClientConfig>, String);
+
+fn read_cas(file: &str) -> io::Result<String> {
+    std::fs::read_to_string(file).map_err(|e| io::Error::other(format!("cannot read {file}: {e}")))
+}
+
+/// The CAs that this machine trusts, in PEM.
+pub fn system_cas() -> io::Result<String> {
+    read_cas(SYSTEM_CAS)
+}
 
 impl Connector {
-    /// For the cloud that has this CA.
-    pub fn new(ca: Fingerprint) -> Connector {
+    /// For the members of the cloud that has this CA. It speaks only TLS 1.3.
+    pub fn new(ca: Pins) -> Connector {
         let config = ClientConfig::builder_with_provider(PROVIDER.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .expect("the provider has TLS 1.3");
         let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCa(ca)));
-        Connector(Arc::new(config.with_no_client_auth()))
+        Connector(Arc::new(config.with_no_client_auth()), INTERNAL_NAME.to_owned())
+    }
+
+    /// For a server that is not ours. Its certificate must be for `host`, and come from one of the CAs in the
+    /// PEM text.
+    pub fn foreign(host: &str, cas: &str) -> io::Result<Connector> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(cas.as_bytes()).flatten());
+        let config = ClientConfig::builder_with_provider(PROVIDER.clone())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?;
+        Ok(Connector(Arc::new(config.with_root_certificates(roots).with_no_client_auth()), host.to_owned()))
     }
 
     /// Shakes hands.
     pub async fn connect(&self, tcp: TcpStream) -> io::Result<Box<dyn Stream>> {
-        let name = ServerName::try_from(INTERNAL_NAME).map_err(io::Error::other)?;
+        let name = ServerName::try_from(self.1.clone()).map_err(io::Error::other)?;
         Ok(Box::new(TlsConnector::from(self.0.clone()).connect(name, tcp).await?))
     }
 }
 
-/// Shakes hands with a server that is not ours. Its certificate must be for `host`, and come from one of the
-/// CAs in the PEM file.
+/// Shakes hands as [`Connector::foreign`] does, with the CAs in a file.
 pub async fn connect_foreign(tcp: TcpStream, host: &str, ca_file: &str) -> io::Result<Box<dyn Stream>> {
-    let unreadable = |e| io::Error::other(format!("cannot read {ca_file}: {e}"));
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_file_iter(ca_file).map_err(unreadable)?.flatten());
-    let config = ClientConfig::builder_with_provider(PROVIDER.clone())
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?;
-    let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
-    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    Ok(Box::new(TlsConnector::from(config).connect(name, tcp).await?))
+    Connector::foreign(host, &read_cas(ca_file)?)?.connect(tcp).await
 }
 
 /// Finds the root in the server's chain by its fingerprint, and then verifies as usual.
 #[derive(Debug)]
-struct PinnedCa(Fingerprint);
+struct PinnedCa(Pins);
 
 impl ServerCertVerifier for PinnedCa {
     fn verify_server_cert(
@@ -68,7 +82,7 @@ impl ServerCertVerifier for PinnedCa {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(ca) = chain.iter().find(|c| Fingerprint::of(c) == self.0) else {
+        let Some(ca) = chain.iter().find(|c| self.0.has(&Fingerprint::of(c))) else {
             return Err(Error::General(format!("the server does not have the pinned CA {}", self.0)));
         };
         let mut roots = RootCertStore::empty();

@@ -15,8 +15,8 @@ mod provider;
 mod x509;
 
 pub use acceptor::{Acceptor, Connection, PLAIN_REFUSED, Stream};
-pub use connector::{Connector, INTERNAL_NAME, connect_foreign};
-pub use probe::probe;
+pub use connector::{Connector, INTERNAL_NAME, connect_foreign, system_cas};
+pub use probe::{expiry, probe};
 pub use x509::fuzz_certificate;
 
 use tls_core::work::{Output, Work};

@@ -2,6 +2,7 @@
 //! (`cls/rbd/cls_rbd_types.h`), and the object map ([`bitvector`]).
 
 pub mod bitvector;
+pub mod mirror;
 
 use crate::{SnapId, Utime};
 use bytes::Bytes;

@@ -7,7 +7,7 @@ use crate::border::{Given, Handle, Input, List, Out, Room, Text, answer, give};
 use crate::rados::Client;
 use crate::rados::pools::fill_names;
 use bytes::Bytes;
-use monc::{Answer, CommanderError, Login, Teller, failed};
+use monc::{Answer, Teller, failed};
 use rados::Errno;
 use rados::monitors::{self, CommandAnswer};
 use serde_json::Value;
@@ -108,7 +108,7 @@ impl Client {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let runtime = runtime.map_err(|_| Errno::EAGAIN)?;
             let told = async {
-                let work = async { work(Rc::new(login(&conf).await?)).await };
+                let work = async { work(Rc::new(conf.teller().await?)).await };
                 tokio::time::timeout(limit, work).await.unwrap_or(Err(Errno::ETIMEDOUT))
             };
             tokio::task::LocalSet::new().block_on(&runtime, told)
@@ -116,17 +116,6 @@ impl Client {
         // The caller may be a thread of another runtime, which cannot run ours.
         std::thread::scope(|s| s.spawn(main).join()).unwrap_or(Err(Errno::EIO))
     }
-}
-
-/// A way to the daemons by a client's configuration.
-pub async fn login(conf: &rados::Conf) -> Result<Teller, Errno> {
-    let (key, missing_keyring) = conf.login_key().map_err(|e| rados::ConnectError::from(e).errno())?;
-    let login = Login::configured(&conf.config(), conf.name.clone(), key).map_err(|_| Errno::ENOENT)?;
-    Teller::login(login, Rc::new(runtime::System)).await.map_err(|e| match e {
-        CommanderError::Denied if missing_keyring.is_some() => Errno::ENOENT,
-        CommanderError::Denied => Errno::EACCES,
-        _ => Errno::ETIMEDOUT,
-    })
 }
 
 #[unsafe(no_mangle)]

@@ -2,7 +2,6 @@
 
 use crate::border::{Arg, Handle, Text, answer};
 use crate::rados::Client;
-use crate::rados::commands::login;
 use rados::Errno;
 use std::ffi::c_int;
 use std::sync::Arc;
@@ -35,7 +34,7 @@ fn tell(entry: &LogEntry, call: OnEntry, call2: OnEntry2, arg: Arg) {
 /// Hands entries on until somebody stops it, over a session of its own.
 async fn follow(client: Arc<Client>, what: String, tell: impl Fn(&LogEntry) + Copy + Send + 'static) {
     let conf = client.conf().clone();
-    let Ok(daemons) = login(&conf).await else { return };
+    let Ok(daemons) = conf.teller().await else { return };
     daemons.monitors.subscribe(&what);
     loop {
         let new = daemons.monitors.read_maps(|m| (!m.log.is_empty()).then(|| m.log.split_off(0))).await;

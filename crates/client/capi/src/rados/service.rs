@@ -4,56 +4,20 @@
 
 use crate::border::{Dict, Handle, Text, answer};
 use crate::rados::Client;
-use crate::rados::commands::login;
-use crate::rados::state::Service;
-use messages::{MMgrClose, MMgrOpen, MMgrReport, Message, Payload};
+use monc::Service;
 use rados::Errno;
 use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::sync::Arc;
 use std::time::Duration;
-use types::EntityType;
 
-/// Between two reports (`mgr_stats_period`).
-const PERIOD: Duration = Duration::from_secs(5);
 /// Kinds of Ceph's own daemons: no service has such a name.
 const OWN: [&str; 5] = ["osd", "mds", "client", "mon", "mgr"];
 
 /// For the manager to hear that a daemon leaves.
 const LEAVE: Duration = Duration::from_secs(1);
-/// For a message to reach the socket.
-const FLUSH: Duration = Duration::from_millis(10);
-
-fn message(of: &impl Payload) -> Message {
-    Message::new(of, denc::Features(types::features::SUPPORTED))
-}
-
-impl Service {
-    fn open(self) -> Message {
-        let (daemon_name, service_name) = (self.daemon, self.service);
-        let service_daemon = Some((self.metadata, self.status));
-        message(&MMgrOpen { daemon_name, service_name, service_daemon, ..MMgrOpen::default() })
-    }
-    fn close(self) -> Message {
-        message(&MMgrClose { daemon_name: self.daemon, service_name: self.service })
-    }
-    fn report(self) -> Message {
-        let (daemon_name, service_name) = (self.daemon, self.service);
-        message(&MMgrReport {
-            daemon_name,
-            service_name,
-            daemon_status: Some(self.status),
-            ..MMgrReport::default()
-        })
-    }
-}
 
 impl Client {
-    /// A message about the daemon that the program is.
-    fn say(&self, what: impl FnOnce(Service) -> Message) -> Message {
-        self.reporter.service().clone().map(what).unwrap_or_default()
-    }
-
     /// Tells the manager that the daemon goes.
     pub fn leave_service(self: &Arc<Client>) {
         if self.reporter.service().is_none() {
@@ -73,35 +37,15 @@ impl Client {
         let client = self.clone();
         drop(cluster.run(move |_| async move {
             loop {
-                let conf = client.conf().clone();
-                if let Ok(daemons) = login(&conf).await {
-                    client.report_by(&daemons).await;
+                let service = || client.reporter.service().clone().unwrap_or_default();
+                if let Ok(daemons) = client.conf().teller().await
+                    && daemons.report(service, &client.reporter.leaves).await
+                {
+                    client.reporter.has_left.notify_one();
                 }
-                tokio::time::sleep(PERIOD).await;
+                tokio::time::sleep(Service::PERIOD).await;
             }
         }));
-    }
-
-    /// Reports until another manager is active, or the session breaks.
-    async fn report_by(&self, daemons: &monc::Teller) {
-        let Some(active) = daemons.active_manager(None).await else { return };
-        let session = daemons.monitors.daemon(EntityType::MGR, &active.active_addrs);
-        session.send(self.say(Service::open));
-        loop {
-            tokio::select! {
-                () = tokio::time::sleep(PERIOD) => {}
-                () = self.reporter.leaves.notified() => {
-                    session.send(self.say(Service::close));
-                    tokio::time::sleep(FLUSH).await;
-                    return self.reporter.has_left.notify_one();
-                }
-            }
-            let now = daemons.active_manager(None).await;
-            if session.is_closed() || now.is_none_or(|m| m.active_gid != active.active_gid) {
-                return session.mark_down();
-            }
-            session.send(self.say(Service::report));
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 //! program is ([`Reporter`]).
 
 use bytes::Bytes;
+use monc::Service;
 use rados::{Cluster, Errno, Pool};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -36,19 +37,6 @@ pub struct Reporter {
     pub leaves: Notify,
     /// The manager was told.
     pub has_left: Notify,
-}
-
-/// What a daemon says of itself.
-#[derive(Clone)]
-pub struct Service {
-    /// The service.
-    pub service: String,
-    /// The daemon's name in it.
-    pub daemon: String,
-    /// Facts that stay.
-    pub metadata: BTreeMap<String, String>,
-    /// Facts that change.
-    pub status: BTreeMap<String, String>,
 }
 
 impl Reporter {

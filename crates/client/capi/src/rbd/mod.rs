@@ -15,6 +15,8 @@ mod kinds;
 mod lists;
 mod locks;
 mod migration;
+mod mirror_images;
+mod mirror_pools;
 mod options;
 mod pools;
 mod settings;

@@ -18,8 +18,9 @@ mod pull;
 mod read;
 pub(crate) mod spec;
 
+pub use crate::refusal::Error;
 pub use end::{abort, commit};
 pub use execute::execute;
-pub use pair::{Error, Location, Status, status};
+pub use pair::{Location, Status, status};
 pub use prepare::{like, prepare};
 pub use spec::{Role, Spec, State};

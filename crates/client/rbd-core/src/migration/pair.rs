@@ -5,36 +5,13 @@ use crate::header::Rbd;
 use crate::migration::spec::{Role, Spec, State};
 use crate::names;
 use crate::notify::{News, tell_all};
+pub(super) use crate::refusal::{Error, refuse};
 use crate::state::Image;
 use bytes::Bytes;
 use rados_core::op::{self, Cmp};
 use rados_core::pool::key_set;
 use rados_core::{Host, Op, Pool};
 use types::Errno;
-
-/// Why a step of a migration failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Error {
-    /// The errno, as librbd answers it.
-    pub errno: Errno,
-    /// The reason for people, where the errno does not tell it.
-    pub reason: Option<&'static str>,
-}
-
-impl From<Errno> for Error {
-    fn from(errno: Errno) -> Error {
-        Error { errno, reason: None }
-    }
-}
-impl From<Error> for Errno {
-    fn from(error: Error) -> Errno {
-        error.errno
-    }
-}
-
-pub(super) fn refuse<T>(errno: Errno, reason: &'static str) -> Result<T, Error> {
-    Err(Error { errno, reason: Some(reason) })
-}
 
 /// Where one image of a migration is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -155,7 +132,7 @@ impl<R: Host> Pair<R> {
     }
 }
 
-pub(super) const MIRRORED: &str = "the image is mirrored, and mirroring is not in loligo's rbd: use stock's";
+pub(super) const MIRRORED: &str = "the image is mirrored: disable that first, or use stock's rbd";
 
 impl<R: Host> Side<R> {
     pub fn location(&self) -> Result<Location, Errno> {

@@ -2,6 +2,7 @@
 
 mod drafts;
 mod migration;
+mod mirror;
 mod sea;
 
 use bytes::Bytes;

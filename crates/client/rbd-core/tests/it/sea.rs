@@ -67,7 +67,7 @@ impl Sea {
     pub fn after_a_crash(&self) -> Sea {
         self.0.tasks.take();
         self.0.asked.take();
-        Sea::client(self.0.cluster.clone(), 5)
+        Sea::client(self.0.cluster.clone(), self.random())
     }
     pub fn pool(&self) -> Pool<Sea> {
         Pool::new(self.clone(), PoolId(1))
@@ -115,17 +115,26 @@ impl Sea {
 
     /// Runs one future, with the tasks beside it, and answers requests now and then.
     pub fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        Sea::run_all(&[self], work)
+    }
+    /// The same for one that asks another cluster, too.
+    pub fn run_beside<T>(&self, other: &Sea, work: impl Future<Output = T>) -> T {
+        Sea::run_all(&[self, other], work)
+    }
+    fn run_all<T>(seas: &[&Sea], work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         let mut cx = Context::from_waker(Waker::noop());
         for _ in 0..1_000_000 {
             if let Poll::Ready(t) = work.as_mut().poll(&mut cx) {
                 return t;
             }
-            let tasks = self.0.tasks.take();
-            let poll = |mut t: Task| t.as_mut().poll(&mut cx).is_pending().then_some(t);
-            let still: Vec<Task> = tasks.into_iter().filter_map(poll).collect();
-            self.0.tasks.borrow_mut().extend(still);
-            self.answer_one();
+            for sea in seas {
+                let tasks = sea.0.tasks.take();
+                let poll = |mut t: Task| t.as_mut().poll(&mut cx).is_pending().then_some(t);
+                let still: Vec<Task> = tasks.into_iter().filter_map(poll).collect();
+                sea.0.tasks.borrow_mut().extend(still);
+                sea.answer_one();
+            }
         }
         panic!("nothing moves any more");
     }

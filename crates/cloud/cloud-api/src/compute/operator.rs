@@ -1,6 +1,29 @@
 //! The bodies of loligo's own calls for operators.
 
-use crate::response;
+use crate::{Between, Flag, choice, request, response};
+
+choice! {
+    /// The steps that replace the cloud's CAs: new ones are trusted, then used, and then trusted alone.
+    pub enum CaStep {
+        Prepare = "prepare",
+        Switch = "switch",
+        Forget = "forget",
+    }
+}
+
+request! {
+    /// The query of `GET /servers/{server_id}/usage`.
+    pub struct UsageQuery: Closed {
+        /// An hour by default.
+        seconds: Option<Between<60, 604_800>>,
+    }
+    /// `POST /tls/cas`.
+    pub struct ReplaceCas: Closed {
+        step: CaStep,
+        /// Also if a host's agent does not know the new CA.
+        force: Option<Flag>,
+    }
+}
 
 response! {
     /// Of `POST /hosts/{host}/drain`.
@@ -14,5 +37,80 @@ response! {
         name: String,
         /// Why it stays. Null if it moves, or is busy.
         stuck: Option<String>,
+    }
+
+    /// Of `GET /servers/{server_id}/usage`.
+    pub struct Usage {
+        usage: Vec<UsagePoint>,
+    }
+
+    /// Means until the next one. The last four are bytes a second.
+    pub struct UsagePoint {
+        /// In seconds since 1970.
+        time: u64,
+        cpu_percent: u64,
+        /// On the host, in bytes.
+        memory: u64,
+        read: u64,
+        written: u64,
+        received: u64,
+        sent: u64,
+    }
+
+    /// Of `GET /operator/health`.
+    pub struct Health {
+        checks: Vec<HealthCheck>,
+        /// `HOST:PORT` of the shared address, and of each node of several.
+        nodes: Vec<String>,
+        /// When the operator's own certificate ends, in seconds since 1970.
+        certificate_ends: Option<i64>,
+    }
+
+    /// One thing that is wrong.
+    pub struct HealthCheck {
+        code: String,
+        /// Its first word names the node, host or backend.
+        message: String,
+    }
+
+    /// Of `GET /operator/disks`: where the cloud's records say that its data is.
+    pub struct Inventory {
+        servers: Vec<InventoryItem>,
+        volumes: Vec<InventoryItem>,
+        images: Vec<InventoryItem>,
+        /// Those of the cloud's own cluster, without that of volume backups.
+        pools: Vec<String>,
+    }
+
+    /// A server, a volume or an image.
+    pub struct InventoryItem {
+        id: String,
+        name: String,
+        project: String,
+        status: String,
+        /// It is not being made or deleted, so its disks exist.
+        is_settled: bool,
+        /// It is a running server with a guest agent.
+        can_freeze: bool,
+        tags: Vec<String>,
+        disks: Vec<InventoryDisk>,
+    }
+
+    /// An RBD image.
+    pub struct InventoryDisk {
+        /// A server's device, or `disk`.
+        device: String,
+        volume: Option<String>,
+        /// The FSID of another cluster than the cloud's own.
+        cluster: Option<String>,
+        pool: String,
+        image: String,
+        /// The ids of a volume's available snapshots.
+        snapshots: Vec<String>,
+    }
+
+    /// Of `POST /operator/servers/{server_id}/freeze` and `thaw`.
+    pub struct Frozen {
+        file_systems: u64,
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod credentials;
 pub mod limits;
+pub mod logins;
 pub mod trusts;
 
 crate::response! {

@@ -330,6 +330,7 @@ impl Scene {
                         let done = match work {
                             Work::Hash { .. } => Done::Hash("h".into()),
                             Work::Check { .. } => Done::Check(true),
+                            Work::OpenId(..) => Done::OpenId(Ok(None)),
                             Work::Inventory { only, .. } => {
                                 let (name, snapshots) = (only.unwrap_or_default(), vec![("s".into(), 1)]);
                                 Done::Inventory(Ok(vec![volume::FoundImage {

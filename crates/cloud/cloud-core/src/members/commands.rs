@@ -3,7 +3,7 @@
 //! A command travels as a request, so it is forwarded, repeated and carried out once like any other. It needs
 //! no token: it names a port that no listener has, so no client can send one.
 
-use super::Membership;
+use super::{Membership, Stage, secret};
 use cloud_compute::{DrainReport, HostSettings, HostsReport};
 use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
@@ -70,6 +70,13 @@ pub enum Command {
     ForgetJobClients(Vec<String>),
     /// The upload with this ticket goes on. Refused with 410 if it was given up.
     ReportUpload(String),
+    /// Begins to replace the cloud's secret, unless that is under way.
+    ReplaceSecret {
+        /// All tokens end now, not when they expire.
+        ends_sessions: bool,
+    },
+    /// The member with this name has stored this version of the secrets.
+    ConfirmSecrets(String, (usize, Stage)),
 }
 
 /// The result of a [`Command`].
@@ -126,8 +133,10 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
         _ if !has_tables => state.check_level(CloudLevel::V2, "this command")?,
         Command::Storage(change) => warnings = settings::apply(state, change)?,
+        Command::ReplaceSecret { ends_sessions } => secret::begin(ctx, state, ends_sessions)?,
+        Command::ConfirmSecrets(member, version) => secret::confirm(&mut state.members, member, version),
         Command::Add { member, own } => add(&mut state.members, member, own)?,
-        Command::Remove(name) => remove(view, &mut state.members, &name)?,
+        Command::Remove(name) => state.members.begin_removal(view, &name)?,
         Command::ShareAddress(address) => share(&mut state.members, address)?,
         Command::RecordJobClient(client) => stale_clients = record(view, &mut state.members, client)?,
         Command::ForgetJobClients(addresses) => {
@@ -160,6 +169,7 @@ fn check_addresses(tables: &Tables) -> Result<(), Fault> {
 }
 
 fn add(tables: &mut Tables, member: Member, own: Member) -> Result<(), Fault> {
+    secret::check_settled(tables)?;
     let name = &member.name;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
@@ -179,20 +189,6 @@ fn add(tables: &mut Tables, member: Member, own: Member) -> Result<(), Fault> {
         return Err(Fault::conflict(format!("A cloud has {MEMBERS_MAX} members at most.")));
     }
     check_addresses(tables)
-}
-
-fn remove(view: &View, tables: &mut Tables, name: &str) -> Result<(), Fault> {
-    let member =
-        tables.members.get(name).ok_or_else(|| Fault::not_found(format!("There is no member {name}.")))?;
-    tables.members.put(Member { is_leaving: true, ..member.clone() });
-    let stays = |name: &&String| tables.members.get(name).is_some_and(|m| !m.is_leaving);
-    let (all, up) = (view.in_log.iter().filter(stays).count(), view.in_quorum.iter().filter(stays).count());
-    if view.in_quorum.iter().any(|n| n == name) && up <= all / 2 {
-        return Err(Fault::conflict(format!(
-            "Without {name}, {up} of {all} members are up. That is no majority."
-        )));
-    }
-    Ok(())
 }
 
 fn share(tables: &mut Tables, address: Option<SocketAddr>) -> Result<(), Fault> {

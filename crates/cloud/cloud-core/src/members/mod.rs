@@ -9,11 +9,14 @@
 
 mod commands;
 pub mod ownership;
+pub(crate) mod secret;
 
-pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId};
+pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId, Replacement};
+pub use cloud_state::secrets::{Secrets, Stage};
 pub(crate) use commands::SERVICE;
 pub use commands::{Command, Response};
 
+use cloud_state::State;
 use cloud_state::members::{Retired, Tables, View};
 use cloud_state::table::Row;
 use cloud_state::vault::{Vault, mac};
@@ -28,6 +31,8 @@ pub struct Membership {
     pub members: Vec<Member>,
     /// The address at which the leader listens besides its own.
     pub shared_address: Option<SocketAddr>,
+    /// The last replacement of the secret.
+    pub replacement: Option<Replacement>,
 }
 
 impl Membership {
@@ -35,6 +40,7 @@ impl Membership {
         Membership {
             members: tables.members.iter().cloned().collect(),
             shared_address: tables.shared_address(),
+            replacement: tables.replacement().cloned(),
         }
     }
 }
@@ -76,7 +82,7 @@ pub(crate) fn reconcile(view: &View, committed: &Tables, next: &mut Tables) -> V
 }
 
 /// The change of a stopped member's store that retires these stores, and removes their members but for `own`.
-pub fn retire(secret: &[u8; 32], keys: &Stored, own: &str, nodes: &[u64]) -> Batch {
+pub fn retire(secret: impl Into<Secrets>, keys: &Stored, own: &str, nodes: &[u64]) -> Batch {
     let (vault, mut batch) = (Vault::new(secret), Batch::default());
     let mut tables = Tables::take(&vault, &mut keys.clone());
     nodes.iter().for_each(|&node| tables.retired.put(Retired { node }));
@@ -86,7 +92,7 @@ pub fn retire(secret: &[u8; 32], keys: &Stored, own: &str, nodes: &[u64]) -> Bat
 }
 
 /// Makes the keys of a backup those of a cloud with one new member. Gives what they had before.
-pub fn forget_members(secret: &[u8; 32], keys: &mut Stored) -> Membership {
+pub fn forget_members(secret: impl Into<Secrets>, keys: &mut Stored) -> Membership {
     let vault = Vault::new(secret);
     let mut tables = Tables::take(&vault, &mut keys.clone());
     let before = Membership::of(&tables);
@@ -101,7 +107,7 @@ pub fn forget_members(secret: &[u8; 32], keys: &mut Stored) -> Membership {
 
 /// Makes these keys those of a new [`Incarnation`], which supersedes the one that they had. Gives that
 /// change. Nothing if their format level has no incarnations.
-pub fn reincarnate(secret: &[u8; 32], keys: &mut Stored, random: [u8; 32]) -> Option<Batch> {
+pub fn reincarnate(secret: impl Into<Secrets>, keys: &mut Stored, random: [u8; 32]) -> Option<Batch> {
     let level = CloudLevel::from_number(replica::level::of_state(keys)).ok();
     let level = level.filter(|level| *level >= Incarnation::SINCE)?;
     let (vault, mut new, mut batch) = (Vault::new(secret), Incarnation::first(random), Batch::default());
@@ -113,6 +119,24 @@ pub fn reincarnate(secret: &[u8; 32], keys: &mut Stored, random: [u8; 32]) -> Op
     tables.stage(&vault, level, &mut batch);
     apply(keys, batch.clone());
     Some(batch)
+}
+
+/// The key that seals a backup on its way to the steward. An administrator of the API cannot get it.
+pub fn records_key(secret: &[u8; 32]) -> String {
+    mac(secret, &[b"records"]).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Gives the user `admin` of a backup's keys a new password, by its hash. Gives the state that they have
+/// then; nothing without that user.
+pub fn reset_admin(secret: impl Into<Secrets>, keys: &mut Stored, hash: String) -> Option<State> {
+    let (vault, mut batch) = (Vault::new(secret), Batch::default());
+    let mut state = State::take(&vault, &mut keys.clone());
+    let mut admin = state.identity.users.iter().find(|u| u.name == "admin" && u.domain == "default")?.clone();
+    (admin.password, admin.password_state, admin.enabled) = (Some(hash), Default::default(), true);
+    state.identity.users.put(admin);
+    state.stage(&vault, &mut batch);
+    apply(keys, batch);
+    Some(state)
 }
 
 fn apply(keys: &mut Stored, batch: Batch) {

@@ -47,6 +47,8 @@ fn the_requests_for_all_other_routes_find_their_things() {
         "/info/stores/detail",
         "/messages/k",
         "/agents/k",
+        "/operator/members/k",
+        "/tls/cas",
         "/port_forwardings/k",
         "/os-console-auth-tokens/k",
         "/traits/k",
@@ -85,6 +87,14 @@ fn a_user_is_no_agent() {
 #[test]
 fn a_member_is_no_administrator() {
     expect("member", of_admin(), is_refused);
+    // The scene lacks what these need to work.
+    let lines = [
+        "POST /compute/operator/servers/$servers/freeze",
+        "POST /compute/operator/servers/$servers/thaw",
+        "DELETE /compute/operator/members/k",
+        r#"POST /compute/tls/cas {"step":"prepare"}"#,
+    ];
+    expect("member", lines, |status| status == 403);
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
     assert_refused(&ask_by(&mut w, "https", &admin, Put, "/compute/tls", &bad), 400, "it is no certificate");
     let second = update(&mut w, json!({"mode": "required"})).value();
     assert_eq!((&second["ca"], &second["names"]), (&first["ca"], &json!(["a"])));
-    assert!(w.members.iter().all(|m| json!(m.state().tls().unwrap().status()) == second));
+    assert!(w.members.iter().all(|m| json!(m.state().tls_roots()) == second["ca"]));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
     let old = admit(&mut w, "old");
     update(&mut w, json!({"mode": "optional"}));
     let new = admit(&mut w, "new");
-    assert_eq!((token::pinned(&old), token::pinned(&new)), (Ok(None), Ok(Some(ca.clone()))));
+    assert_eq!((token::pinned(&old), token::pinned(&new)), (Ok(None), Ok(Some(ca.clone().into()))));
     for (host, is_its) in [("old", true), ("new", false), ("unknown", false)] {
         let proof = w.ok("", Get, &format!("/compute/agents/{host}/ca-proof"), Value::Null);
         assert_eq!(token::is_proven(&old, &ca, proof["proof"].as_str().unwrap()), is_its, "{host}");
@@ -71,4 +71,26 @@ fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
     assert_eq!(console("https", "192.0.2.1").value()["chain"], "192.0.2.1 by console chain chain");
     assert_refused(&console("http", "192.0.2.1"), 400, "only over TLS");
     assert_refused(&console("https", "cloud.example"), 400, "no IP address");
+}
+
+#[test]
+fn new_cas_are_used_only_when_each_agent_knows_them() {
+    let mut w = World::new(1);
+    let take = |w: &mut World, step: &str| {
+        w.call(&w.admin.clone(), Method::Post, "/compute/tls/cas", json!({"step": step}))
+    };
+    assert_refused(&take(&mut w, "prepare"), 404, "no TLS");
+    update(&mut w, json!({"mode": "optional"}));
+    let secret = admit(&mut w, "h");
+    assert_refused(&take(&mut w, "switch"), 400, "are prepared");
+    assert_eq!(take(&mut w, "prepare").status, 204);
+    assert_refused(&take(&mut w, "forget"), 400, "not in use yet");
+    assert_refused(&take(&mut w, "switch"), 409, "agent of h");
+    let (level, pins) =
+        (CloudLevel::NEWEST.to_string(), w.members[0].state().tls_roots().unwrap().pins().to_string());
+    let headers = [("x-auth-token", &*secret), (HEADER, &level), (tls_core::OFFER_HEADER, &pins)];
+    let request = w.request(Method::Post, "/compute/agents/h/told", &headers, &json!({}));
+    assert!(w.ask(0, request).unwrap().status < 300);
+    assert_eq!(["switch", "switch", "forget", "forget"].map(|step| take(&mut w, step).status), [204; 4]);
+    assert_eq!(w.members[0].state().tls_roots().unwrap().other_fingerprint, None);
 }

@@ -46,6 +46,7 @@ fn worked(work: &Work) -> Done {
     match work {
         Work::Hash { password, .. } => Done::Hash(text(password)),
         Work::Inventory { .. } => Done::Inventory(Ok(Vec::new())),
+        Work::OpenId(..) => Done::OpenId(Ok(None)),
         Work::Tls(work) => cloud_core::fuzz::tls_without_keys(work),
         Work::Check { password, hash, .. } => Done::Check(text(password) == *hash),
     }

@@ -22,4 +22,4 @@ pub use hosts::*;
 pub use migration::*;
 pub use rows::*;
 pub use server::*;
-pub use tls::TlsSettings;
+pub use tls::{OtherCas, TlsSettings};

@@ -53,6 +53,7 @@ crate::table::tables! {
         /// The last of each kind of number.
         numbers: Number,
         tls: super::tls::TlsSettings,
+        other_cas: super::tls::OtherCas,
     }
 }
 

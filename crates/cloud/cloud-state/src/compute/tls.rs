@@ -3,7 +3,7 @@
 use crate::table::Row;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
-use tls_core::api::{Roots, Status};
+use tls_core::api::Roots;
 use tls_core::{Authorities, Checked, Mode};
 
 /// The only record of its table. Like each record it is sealed, and so are the keys in it.
@@ -26,6 +26,22 @@ impl Row for TlsSettings {
     }
 }
 
+/// While the CAs are replaced: those that clients trust besides the ones in use.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct OtherCas {
+    pub cas: Authorities,
+    /// They were in use. Otherwise they will be.
+    pub is_former: bool,
+}
+
+impl Row for OtherCas {
+    const PREFIX: &'static str = "compute/other-cas/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        "cas".to_owned()
+    }
+}
+
 impl TlsSettings {
     /// With new CAs.
     pub fn new(mode: Mode, cas: Authorities) -> TlsSettings {
@@ -33,14 +49,13 @@ impl TlsSettings {
     }
 
     /// The CAs without their keys.
-    pub fn roots(&self) -> Roots {
-        let Authorities { api, fingerprint, console } = &self.cas;
-        Roots { api: api.chain.clone(), fingerprint: fingerprint.clone(), console: console.chain.clone() }
-    }
-
-    /// The settings without their keys.
-    pub fn status(&self) -> Status {
-        let certificate = self.certificate.as_ref().map(|c| c.validity.clone());
-        Status { mode: self.mode, ca: Some(self.roots()), names: self.names.clone(), certificate }
+    pub fn roots(&self, other: Option<&OtherCas>) -> Roots {
+        let all = || [&self.cas].into_iter().chain(other.map(|other| &other.cas));
+        Roots {
+            api: all().map(|cas| cas.api.chain.as_str()).collect(),
+            fingerprint: self.cas.fingerprint.clone(),
+            console: all().map(|cas| cas.console.chain.as_str()).collect(),
+            other_fingerprint: other.map(|other| other.cas.fingerprint.clone()),
+        }
     }
 }

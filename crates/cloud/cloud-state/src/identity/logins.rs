@@ -5,6 +5,7 @@ use super::password_rules::PasswordRules;
 use crate::vault::mac;
 use crate::when::When;
 use crate::work::Password;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
 use subtle::ConstantTimeEq;
@@ -12,6 +13,9 @@ use types::Utime;
 
 /// Users in the memory. When there are more, it begins anew.
 const USERS_MAX: usize = 100_000;
+/// After so many wrong passcodes in a row, a user has one try in so many seconds. There are only a million.
+const PASSCODES_MAX: u32 = 5;
+const PASSCODE_PAUSE: u64 = 300;
 
 /// See the module's documentation.
 pub struct Logins {
@@ -20,6 +24,8 @@ pub struct Logins {
     right: BTreeMap<String, [u8; 32]>,
     /// Wrong passwords in a row, and when the last one came.
     wrong: BTreeMap<String, (u32, Utime)>,
+    /// The same for passcodes.
+    wrong_passcodes: RefCell<BTreeMap<String, (u32, Utime)>>,
 }
 
 impl fmt::Debug for Logins {
@@ -31,7 +37,21 @@ impl fmt::Debug for Logins {
 impl Logins {
     /// Empty. The key is random.
     pub fn new(key: [u8; 32]) -> Logins {
-        Logins { key, right: BTreeMap::new(), wrong: BTreeMap::new() }
+        Logins { key, right: BTreeMap::new(), wrong: BTreeMap::new(), wrong_passcodes: RefCell::default() }
+    }
+    /// Counts a user's passcode. Gives whether it is right; nothing while the user must wait.
+    pub fn try_passcode(&self, now: Utime, user: &str, is_right: bool) -> Option<bool> {
+        let mut all = self.wrong_passcodes.borrow_mut();
+        let (count, last) = all.get(user).copied().unwrap_or((0, now));
+        if count >= PASSCODES_MAX && now.since(last).as_secs() < PASSCODE_PAUSE {
+            return None;
+        }
+        if is_right {
+            all.remove(user)
+        } else {
+            all.insert(user.to_owned(), (count.saturating_add(1), now))
+        };
+        Some(is_right)
     }
     fn mark(&self, password: &Password, hash: &str) -> [u8; 32] {
         // (With the stored hash: a new password makes the old mark worthless.)

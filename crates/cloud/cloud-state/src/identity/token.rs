@@ -23,7 +23,7 @@ const MAC: usize = 32;
 /// Longest token that is looked at.
 const TEXT_MAX: usize = 4096;
 /// A key seals only after this time, when every member has it (microseconds).
-const KEY_SETTLES_US: u64 = 60_000_000;
+pub const KEY_SETTLES_US: u64 = 60_000_000;
 
 /// For how long after its end a token may still be looked at with `allow_expired`: a service finishes with it
 /// what began before (`[token] allow_expired_window`, two days).

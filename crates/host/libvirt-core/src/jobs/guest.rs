@@ -1,4 +1,5 @@
-//! Orders about a running guest that a client waits for: counters, its password, an interrupt.
+//! Orders about a running guest that a client waits for: counters, its password, its file systems, an
+//! interrupt.
 
 use super::hand::Hand;
 use super::power::find;
@@ -59,6 +60,16 @@ pub(super) async fn set_password(
         json!({"username": user, "password": STANDARD.encode(password.bytes()), "crypted": false});
     let command = json!({"execute": "guest-set-user-password", "arguments": arguments}).to_string();
     hand.call(AgentCommand { domain, command, timeout: AGENT_TIMEOUT, flags: 0 }).await.map(drop)
+}
+
+/// As with the password, libvirt's own calls have no timeout.
+pub(super) async fn freeze(hand: &Hand, uuid: Uuid, freezes: bool) -> Result<u64, Fault> {
+    let domain = find(hand, uuid).await?;
+    let command =
+        json!({"execute": if freezes { "guest-fsfreeze-freeze" } else { "guest-fsfreeze-thaw" }}).to_string();
+    let answer = hand.call(AgentCommand { domain, command, timeout: 2 * AGENT_TIMEOUT, flags: 0 }).await?;
+    let answer: serde_json::Value = serde_json::from_str(&answer.unwrap_or_default()).unwrap_or_default();
+    Ok(answer["return"].as_u64().unwrap_or(0))
 }
 
 pub(super) async fn interrupt(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {

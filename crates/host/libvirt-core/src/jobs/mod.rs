@@ -251,7 +251,7 @@ fn is_repeatable(order: &Order) -> bool {
     match order {
         Order::Migrate(_, step) => step.is_repeatable(),
         // A client waits for these, and must not be surprised by them later.
-        Order::Count(_) | Order::SetPassword(..) | Order::Nmi(_) => false,
+        Order::Count(_) | Order::SetPassword(..) | Order::Nmi(_) | Order::Freeze(_, true) => false,
         _ => true,
     }
 }
@@ -269,6 +269,9 @@ fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
             Order::Count(uuid) => return guest::count(&hand, uuid).await.map(Outcome::Counters),
             Order::SetPassword(uuid, user, password) => {
                 guest::set_password(&hand, uuid, &user, &password).await?;
+            }
+            Order::Freeze(uuid, freezes) => {
+                return guest::freeze(&hand, uuid, freezes).await.map(Outcome::FileSystems);
             }
             Order::Nmi(uuid) => guest::interrupt(&hand, uuid).await?,
             Order::Stop(uuid, Stop::Now) => power::cut(&hand, uuid).await?,

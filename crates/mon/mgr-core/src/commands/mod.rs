@@ -8,7 +8,7 @@ pub(crate) mod autoscale;
 pub(crate) mod balancer;
 mod config_show;
 pub(crate) mod crash;
-mod devices;
+pub(crate) mod devices;
 mod force;
 pub(crate) mod fs_status;
 mod osd_df;
@@ -22,10 +22,11 @@ mod reweight;
 mod run;
 mod scrub;
 mod services;
+mod snap_schedule;
 
 pub use run::Run;
 
-const TABLES: [&[(&str, Run)]; 17] = [
+const TABLES: [&[(&str, Run)]; 18] = [
     autoscale::TABLE,
     balancer::TABLE,
     config_show::TABLE,
@@ -41,6 +42,7 @@ const TABLES: [&[(&str, Run)]; 17] = [
     reweight::TABLE,
     scrub::TABLE,
     services::TABLE,
+    snap_schedule::TABLE,
     crate::rbd::TABLE,
     crate::volumes::TABLE,
 ];

@@ -3,8 +3,11 @@
 //! Each check is computed from the reports of the moment. Mutes, and checks that follow from the maps alone,
 //! are the monitor's.
 
+mod devices;
+mod mirrors;
 mod pgs;
 mod scrubs;
+mod steward;
 
 use crate::commands::crash;
 use crate::pgmap::PgMap;
@@ -22,6 +25,9 @@ impl Manager {
         out.0.extend(self.autoscaler.checks.0.clone());
         crate::resize::checks(c.osdmap, out);
         crashes(c, out);
+        devices::checks(c, out);
+        steward::checks(c, c.now.since(self.since), out);
+        mirrors::checks(&self.services, out);
         store_alerts(&self.pgmap, out);
     }
 

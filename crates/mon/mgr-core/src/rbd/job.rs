@@ -10,6 +10,8 @@ use types::PoolId;
 pub const TASKS: &str = "rbd_task";
 /// The object with a pool's schedules for its trash: level, and the schedule as JSON.
 pub const TRASH_SCHEDULES: &str = "rbd_trash_purge_schedule";
+/// The same for mirror snapshots.
+pub const MIRROR_SCHEDULES: &str = "rbd_mirror_snapshot_schedule";
 
 /// A number that no other job of this process has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +59,8 @@ pub enum Job {
     },
     /// Removes all from the trash whose time has come.
     Purge(Place),
+    /// Takes a mirror snapshot of the image with this id, if it is primary.
+    MirrorSnapshot(Place, String),
     /// Names of a place's images by id: [`Done::Names`].
     Names(Place),
 }
@@ -83,6 +87,20 @@ pub struct Kept {
     pub tasks: Vec<(String, String)>,
     /// Schedules for the trash as JSON, by level.
     pub schedules: BTreeMap<String, String>,
+    /// The same for mirror snapshots.
+    pub mirror_schedules: BTreeMap<String, String>,
+    /// The images that are mirrored by snapshots.
+    pub mirrored: Vec<Mirrored>,
+}
+
+/// An image that is mirrored by snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct Mirrored {
+    pub namespace: String,
+    pub id: String,
+    pub name: String,
+    pub is_primary: bool,
 }
 
 /// An image as it was found.

@@ -1,22 +1,39 @@
-//! Commands on schedules for the trash (`rbd trash purge schedule *`), and the purges themselves.
+//! `rbd trash purge schedule *` and `rbd mirror snapshot schedule *`, and the work that they begin.
 
-use super::job::{Done, Job, Place, TRASH_SCHEDULES};
+use super::job::{Done, Job, MIRROR_SCHEDULES, Place, TRASH_SCHEDULES};
 use super::schedule::Schedule;
 use super::spec::{Level, is_for_images};
 use super::state::{Known, Purpose, REFRESH, Support};
 use super::texts::{Failure, Later, line, missing, not_ready, rados};
+use super::timetable::Timetable;
 use crate::{Asked, Cluster, Manager, Orders};
 use command::Output;
 use command::print::python_indented;
+use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use types::{Errno, PoolId, Utime};
 
-/// The option with the schedule for all pools.
-const OPTION: &str = "mgr/rbd_support/trash_purge_schedule";
+/// What a schedule is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Purge,
+    MirrorSnapshot,
+}
+
+impl Kind {
+    /// The option with the schedule for all pools, the object with a pool's, and the most jobs at a time.
+    fn facts(self) -> (&'static str, &'static str, usize) {
+        match self {
+            Kind::Purge => ("mgr/rbd_support/trash_purge_schedule", TRASH_SCHEDULES, 1),
+            Kind::MirrorSnapshot => ("mgr/rbd_support/mirror_snapshot_schedule", MIRROR_SCHEDULES, 10),
+        }
+    }
+}
+const KINDS: [Kind; 2] = [Kind::Purge, Kind::MirrorSnapshot];
 
 pub(super) fn run(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, mut a: Asked) -> Later {
-    let s = &mut mgr.rbd;
+    let (s, kind) = (&mut mgr.rbd, KINDS[usize::from(a.ask.prefix.starts_with("rbd mirror "))]);
     // (A command may set the option and the next one come before that is committed.)
     s.follow_option(c);
     let new = Cell::new(None);
@@ -25,7 +42,16 @@ pub(super) fn run(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, mut a: A
         new.set((!is_there).then_some(pool));
         is_there
     };
-    let level = Level::read(c, &a.ask.text("level_spec"), knows);
+    let find = |at: &Place, name: &str| {
+        // The name may be another image's by now.
+        new.set(Some(at.pool));
+        let is_it = |(level, image): &(&Level, &super::Mirrored)| {
+            image.name == name && level.place().as_ref() == Some(at)
+        };
+        s.mirrored.iter().find(is_it).map(|(_, image)| image.id.clone())
+    };
+    let level =
+        Level::read(c, &a.ask.text("level_spec"), knows, (kind == Kind::MirrorSnapshot).then_some(&find));
     if let (Some(pool), false) = (new.get(), a.looked) {
         // It may have been made a moment ago.
         a.looked = true;
@@ -39,20 +65,28 @@ pub(super) fn run(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, mut a: A
         return Err((Errno::EACCES, format!("not authorized on pool={pool}, namespace={namespace}")));
     }
     match a.ask.prefix.rsplit(' ').next().unwrap_or_default() {
-        "list" => Ok(Some(line(python_indented(&s.purges.list(c, &level))))),
-        "status" => {
-            s.follow_places(c);
-            Ok(Some(line(python_indented(&s.purges.status(c, &level)))))
+        "list" => {
+            let table = if kind == Kind::Purge { &s.purges } else { &s.mirror_snapshots };
+            Ok(Some(line(python_indented(&table.list(&level, |level| s.name(c, level))))))
         }
-        word => change(s, c, out, &a, level, word == "add"),
+        "status" => Ok(Some(line(python_indented(&s.status(c, kind, &level))))),
+        word => change(s, c, out, &a, (kind, level), word == "add"),
     }
 }
 
-fn change(s: &mut Support, c: &Cluster<'_>, out: &mut Orders, a: &Asked, level: Level, adds: bool) -> Later {
+fn change(
+    s: &mut Support,
+    c: &Cluster<'_>,
+    out: &mut Orders,
+    a: &Asked,
+    (kind, level): (Kind, Level),
+    adds: bool,
+) -> Later {
+    let (option, object, _) = kind.facts();
     if level.pool.is_some_and(|pool| !s.knows(c, pool)) {
         return not_ready();
     }
-    let mut schedule = s.purges.get(&level);
+    let mut schedule = s.table(kind).get(&level);
     let start = a.ask.text("start_time");
     let invalid = |why: String| -> Failure { (Errno::EINVAL, why) };
     match a.ask.str("interval") {
@@ -63,11 +97,11 @@ fn change(s: &mut Support, c: &Cluster<'_>, out: &mut Orders, a: &Asked, level: 
     }
     let value = (!schedule.is_empty()).then(|| schedule.text());
     let key = level.key();
-    s.purges.set(level.clone(), schedule, c.now);
+    s.table(kind).set(level.clone(), schedule, c.now);
     let Some(pool) = level.pool else {
         match value {
-            Some(text) => out.set_option(OPTION, &text),
-            None => out.remove_option(OPTION),
+            Some(text) => out.set_option(option, &text),
+            None => out.remove_option(option),
         }
         return Ok(Some(Output::default()));
     };
@@ -76,8 +110,8 @@ fn change(s: &mut Support, c: &Cluster<'_>, out: &mut Orders, a: &Asked, level: 
         *read = Utime::ZERO;
     }
     let at = Place { pool, namespace: String::new() };
-    let job = Job::Keep { at, object: TRASH_SCHEDULES, key, value };
-    s.begin(job, Purpose::Schedule(a.token, pool), out);
+    let job = Job::Keep { at, object, key, value };
+    s.begin(job, Purpose::Schedule(a.token, pool, object), out);
     Ok(None)
 }
 
@@ -87,37 +121,60 @@ pub(super) fn kept(
     out: &mut Orders,
     token: u64,
     pool: PoolId,
+    object: &str,
     result: Result<Done, Errno>,
 ) {
     if result.is_err() {
         // The pool's own copy counts.
         mgr.rbd.pools.remove(&pool);
     }
-    let what = format!("Failed to operate write op for oid {TRASH_SCHEDULES}");
+    let what = format!("Failed to operate write op for oid {object}");
     out.answers.push((token, result.map(|_| Output::default()).map_err(|e| (e, rados(e, &what)))));
 }
 
 impl Support {
-    /// Reads the schedule for all pools again when somebody changed the option.
-    fn follow_option(&mut self, c: &Cluster<'_>) {
-        let option = c.options.get(OPTION);
-        if option != self.option.as_ref() {
-            self.option = option.cloned();
-            let schedule = option.map(|text| Schedule::read(text)).unwrap_or_default();
-            self.purges.set(Level::default(), schedule, c.now);
-        }
+    fn table(&mut self, kind: Kind) -> &mut Timetable {
+        if kind == Kind::Purge { &mut self.purges } else { &mut self.mirror_snapshots }
     }
 
-    /// The purges follow the places that there are.
-    fn follow_places(&mut self, c: &Cluster<'_>) {
-        let mut places = BTreeSet::new();
-        for (pool, known) in &self.pools {
+    fn follow_option(&mut self, c: &Cluster<'_>) {
+        KINDS
+            .into_iter()
+            .for_each(|kind| self.table(kind).follow_option(c.options.get(kind.facts().0), c.now));
+    }
+
+    /// `None` for an image that is no longer mirrored.
+    fn name(&self, c: &Cluster<'_>, level: &Level) -> Option<String> {
+        Some(level.name(c) + if level.image.is_some() { &self.mirrored.get(level)?.name } else { "" })
+    }
+
+    /// A timetable follows the namespaces or the primary images that there are.
+    fn follow_members(&mut self, c: &Cluster<'_>, kind: Kind) {
+        let mut members = BTreeSet::new();
+        for (pool, known) in self.pools.iter().filter(|_| kind == Kind::Purge) {
             if let Known::Read(namespaces, _) = known {
                 let all = namespaces.iter().map(String::as_str).chain([""]);
-                places.extend(all.map(|n| Place { pool: *pool, namespace: n.to_owned() }));
+                members.extend(all.map(|n| Level::of(Place { pool: *pool, namespace: n.to_owned() }, None)));
             }
         }
-        self.purges.follow(places, c.now);
+        let primary =
+            self.mirrored.iter().filter(|(_, image)| kind == Kind::MirrorSnapshot && image.is_primary);
+        members.extend(primary.map(|(level, _)| level.clone()));
+        self.table(kind).follow(members, c.now);
+    }
+
+    fn status(&mut self, c: &Cluster<'_>, kind: Kind, level: &Level) -> Value {
+        self.follow_members(c, kind);
+        if kind == Kind::MirrorSnapshot {
+            let json = |(time, image)| json!({"image": self.name(c, image), "schedule_time": time});
+            return json!({"scheduled_images": Vec::from_iter(self.mirror_snapshots.turns(level).into_iter().map(json))});
+        }
+        let json = |(time, member): (String, &Level)| {
+            let Place { pool, namespace } = member.place()?;
+            let (id, name) = (pool.0.to_string(), c.osdmap.pool_name(pool).unwrap_or_default());
+            Some(json!({"schedule_time": time, "pool_id": id, "pool_name": name, "namespace": namespace}))
+        };
+        json!({"scheduled": Vec::from_iter(self.purges.turns(level).into_iter().filter_map(json))})
     }
 }
 
@@ -125,7 +182,7 @@ impl Support {
 pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
     let s = &mut mgr.rbd;
     s.follow_option(c);
-    if s.purges.is_empty() {
+    if s.purges.is_empty() && s.mirror_snapshots.is_empty() {
         return;
     }
     let mut old = Vec::new();
@@ -143,15 +200,26 @@ pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
     }
 }
 
-/// Begins the purge whose turn it is.
+/// Begins the work whose turn it is.
 pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
     let s = &mut mgr.rbd;
-    if s.purges.is_empty() || s.purging {
-        return;
-    }
-    s.follow_places(c);
-    if let Some(place) = s.purges.take_due(c.now) {
-        s.purging = true;
-        s.begin(Job::Purge(place), Purpose::Purge, out);
+    for kind in KINDS {
+        let running =
+            s.busy.iter().filter(|member| member.image.is_some() == (kind == Kind::MirrorSnapshot)).count();
+        if s.table(kind).is_empty() || running >= kind.facts().2 {
+            continue;
+        }
+        s.follow_members(c, kind);
+        for _ in running..kind.facts().2 {
+            let table = if kind == Kind::Purge { &mut s.purges } else { &mut s.mirror_snapshots };
+            let Some(member) = table.take_due(c.now, &s.busy) else { break };
+            let Some(at) = member.place() else { continue };
+            let job = match member.image.clone() {
+                Some(id) => Job::MirrorSnapshot(at, id),
+                None => Job::Purge(at),
+            };
+            s.busy.insert(member.clone());
+            s.begin(job, Purpose::Turn(member), out);
+        }
     }
 }

@@ -1,11 +1,9 @@
-//! [`Support`]: the manager's work with images of RBD: tasks, schedules for the trash, loads of images. It
-//! does what stock's module `rbd_support` does.
+//! [`Support`]: the manager's work with images of RBD: tasks, schedules, loads of images. It does
+//! what stock's module `rbd_support` does.
 //!
 //! A pure machine: commands, time and the ends of jobs come in, answers and orders for the worker go out.
 //! Tasks and schedules are in the pools, in stock's form, and are read when the role begins. So another
 //! manager, stock's too, goes on where this one ended.
-//!
-//! Not here: snapshots of mirrored images by a schedule. They need mirroring, which loligo does not have.
 
 mod action;
 mod adding;
@@ -13,7 +11,6 @@ mod job;
 mod levels;
 mod loads;
 mod perf;
-mod purges;
 mod schedule;
 mod spec;
 mod state;
@@ -21,11 +18,14 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod timetable;
 mod wanted;
 mod working;
 
 pub use action::Action;
-pub use job::{Done, Job, JobId, Kept, Order, Place, Seen, TASKS, TRASH_SCHEDULES};
+pub use job::{
+    Done, Job, JobId, Kept, MIRROR_SCHEDULES, Mirrored, Order, Place, Seen, TASKS, TRASH_SCHEDULES,
+};
 pub(crate) use state::Support;
 
 use crate::{Asked, Cluster, Manager, Orders, Run};
@@ -47,6 +47,10 @@ pub(crate) const TABLE: &[(&str, Run)] = &[
     ("rbd trash purge schedule remove", Run::Later(ask)),
     ("rbd trash purge schedule list", Run::Later(ask)),
     ("rbd trash purge schedule status", Run::Later(ask)),
+    ("rbd mirror snapshot schedule add", Run::Later(ask)),
+    ("rbd mirror snapshot schedule remove", Run::Later(ask)),
+    ("rbd mirror snapshot schedule list", Run::Later(ask)),
+    ("rbd mirror snapshot schedule status", Run::Later(ask)),
 ];
 
 /// A command comes in. It waits until the pools are read.
@@ -92,9 +96,9 @@ impl Manager {
             Purpose::Work(task) => working::ended(self, c, out, &task, result),
             Purpose::Over(task) => working::over(self, c, &task, result),
             Purpose::Cancel(token, task) => working::canceled(self, out, token, &task, result),
-            Purpose::Schedule(token, pool) => levels::kept(self, out, token, pool, result),
+            Purpose::Schedule(token, pool, object) => levels::kept(self, out, token, pool, object, result),
             // (Stock only notes a failure in its log. The next turn tries again.)
-            Purpose::Purge => self.rbd.purging = false,
+            Purpose::Turn(member) => drop(self.rbd.busy.remove(&member)),
             Purpose::Names(place) => perf::named(self, c, place, result),
         }
         self.go_on_with_images(c, out);

@@ -53,18 +53,28 @@ pub(super) fn pool_spec(text: &str) -> Result<Option<(String, Option<String>)>, 
     }
 }
 
-/// The part of the cluster that a schedule is for: all pools, a pool, or one of its namespaces.
+/// The part of the cluster that a schedule is for: all pools, a pool, a namespace, or an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Level {
     pub pool: Option<PoolId>,
     /// The default namespace is empty; `None` is the whole pool.
     pub namespace: Option<String>,
+    /// An id.
+    pub image: Option<String>,
 }
 
+/// Gives the id of an image by its name.
+pub(super) type Find<'a> = &'a dyn Fn(&Place, &str) -> Option<String>;
+
 impl Level {
-    /// From a command: ``, `pool/`, `pool//` or `pool/namespace/`. `known` says whether a pool has a
-    /// namespace.
-    pub fn read(c: &Cluster<'_>, text: &str, known: impl Fn(PoolId, &str) -> bool) -> Result<Level, Failure> {
+    /// From a command: ``, `pool/`, `pool//`, `pool/namespace/` or `pool[/namespace]/image`. `known` says
+    /// whether a pool has a namespace. `find` gives an image's id, where the schedules are for images.
+    pub fn read(
+        c: &Cluster<'_>,
+        text: &str,
+        known: impl Fn(PoolId, &str) -> bool,
+        find: Option<Find<'_>>,
+    ) -> Result<Level, Failure> {
         let level = || -> Result<Level, String> {
             if text.is_empty() {
                 return Ok(Level::default());
@@ -78,7 +88,7 @@ impl Level {
             if image.contains(['/', '@']) {
                 return Err(unclear());
             }
-            if !image.is_empty() {
+            if !image.is_empty() && find.is_none() {
                 return Err(format!("invalid name {text}: image level is not allowed"));
             }
             let id = c.osdmap.pool_by_name(pool).ok_or_else(|| format!("pool {pool} does not exist"))?;
@@ -88,45 +98,57 @@ impl Level {
             if let Some(missing) = namespace.filter(|n| !n.is_empty() && !known(id, n)) {
                 return Err(format!("namespace {missing} does not exist"));
             }
-            Ok(Level { pool: Some(id), namespace: namespace.map(str::to_owned) })
+            let Some(find) = find.filter(|_| !image.is_empty()) else {
+                return Ok(Level { pool: Some(id), namespace: namespace.map(str::to_owned), image: None });
+            };
+            let at = Place { pool: id, namespace: namespace.unwrap_or_default().to_owned() };
+            let found =
+                find(&at, image).ok_or_else(|| format!("image {image} is not in snapshot mirror mode"))?;
+            Ok(Level::of(at, Some(found)))
         };
         level().map_err(|why| (Errno::EINVAL, format!("Invalid level spec {text}: {why}")))
     }
 
-    /// From the key under which a schedule is kept: `2`, `2/`, `2/namespace`.
+    /// A namespace, or one of its images.
+    pub fn of(at: Place, image: Option<String>) -> Level {
+        Level { pool: Some(at.pool), namespace: Some(at.namespace), image }
+    }
+    /// Its namespace, unless it is wider.
+    pub fn place(&self) -> Option<Place> {
+        Some(Place { pool: self.pool?, namespace: self.namespace.clone()? })
+    }
+
+    /// From the key under which a schedule is kept: `2`, `2/`, `2/namespace`, `2/namespace/image`.
     pub fn of_key(key: &str) -> Option<Level> {
         if key.is_empty() {
             return Some(Level::default());
         }
-        let (pool, namespace) = match key.split_once('/') {
-            Some((pool, namespace)) => (pool, Some(namespace)),
-            None => (key, None),
-        };
-        let is_level = namespace.is_none_or(|n| !n.contains('/'));
-        let pool = pool.parse().ok().filter(|id| *id > 0 && is_level)?;
-        Some(Level { pool: Some(PoolId(pool)), namespace: namespace.map(str::to_owned) })
+        let mut parts = key.split('/').map(str::to_owned);
+        let pool = parts.next()?.parse().ok().filter(|id| *id > 0)?;
+        let level = Level { pool: Some(PoolId(pool)), namespace: parts.next(), image: parts.next() };
+        parts.next().is_none().then_some(level)
     }
     /// The same key.
     pub fn key(&self) -> String {
-        match (self.pool, &self.namespace) {
-            (None, _) => String::new(),
-            (Some(pool), None) => pool.0.to_string(),
-            (Some(pool), Some(namespace)) => format!("{}/{namespace}", pool.0),
-        }
+        let parts = [self.pool.map(|pool| pool.0.to_string()), self.namespace.clone(), self.image.clone()];
+        Vec::from_iter(parts.into_iter().flatten()).join("/")
     }
-    /// As commands name it.
+    /// As commands name it, without its image.
     pub fn name(&self, c: &Cluster<'_>) -> String {
         let pool = self.pool.and_then(|p| c.osdmap.pool_name(p)).map(|p| format!("{p}/"));
-        let namespace = self.namespace.as_ref().map(|n| format!("{n}/"));
-        pool.unwrap_or_default() + &namespace.unwrap_or_default()
+        let namespace = self.namespace.as_ref().filter(|name| !name.is_empty() || self.image.is_none());
+        pool.unwrap_or_default() + &namespace.map(|name| format!("{name}/")).unwrap_or_default()
+    }
+    /// The next wider level.
+    pub fn above(&self) -> Option<Level> {
+        let mut wider = self.clone();
+        let has_lost =
+            wider.image.take().is_some() || wider.namespace.take().is_some() || wider.pool.take().is_some();
+        has_lost.then_some(wider)
     }
     /// True for a part of `other` that is not all of it.
     pub fn is_in(&self, other: &Level) -> bool {
-        match (other.pool, &other.namespace) {
-            (None, _) => self.pool.is_some(),
-            (pool, None) => self.pool == pool && self.namespace.is_some(),
-            _ => false,
-        }
+        std::iter::successors(self.above(), Level::above).any(|level| level == *other)
     }
 }
 
@@ -170,7 +192,7 @@ mod tests {
     fn levels_are_those_of_stock() {
         let mut w = World::new(1, 1);
         let read = |w: &World, t: &str| {
-            let level = Level::read(&w.cluster(), t, |_, n| n == "ns");
+            let level = Level::read(&w.cluster(), t, |_, n| n == "ns", None);
             level.map(|l| (l.key(), l.name(&w.cluster()))).map_err(|(_, why)| why)
         };
         let not = |t: &str, why: &str| Err(format!("Invalid level spec {t}: {why}"));
@@ -198,7 +220,7 @@ mod tests {
         }
         assert!(!level("1/n").is_in(&level("2")) && !level("1").is_in(&level("1")));
         assert_eq!(level("1").pool, Some(POOL));
-        for bad in ["x", "1/n/image", "-1", "0", "/"] {
+        for bad in ["x", "1/n/image/x", "-1", "0", "/"] {
             assert_eq!(Level::of_key(bad), None, "{bad}");
         }
     }

@@ -1,11 +1,11 @@
 //! [`Support`]: the memory of the manager's work with images.
 
-use super::job::{Done, Job, JobId, Kept, Order, Place};
+use super::job::{Done, Job, JobId, Kept, Mirrored, Order, Place};
 use super::loads::Loads;
-use super::purges::Purges;
 use super::schedule::Schedule;
 use super::spec::{Level, is_for_images};
 use super::tasks::Tasks;
+use super::timetable::Timetable;
 use super::wanted::Wanted;
 use crate::asked::Asked;
 use crate::{Cluster, Orders};
@@ -53,9 +53,9 @@ pub(super) enum Purpose {
     /// The same for one that was canceled by this command.
     Cancel(u64, String),
     /// A schedule is kept. The command waits for it.
-    Schedule(u64, PoolId),
-    /// The trash of a place.
-    Purge,
+    Schedule(u64, PoolId, &'static str),
+    /// The purge of a namespace's trash, or an image's mirror snapshot.
+    Turn(Level),
     /// The names of a place's images are wanted.
     Names(Place),
 }
@@ -69,12 +69,12 @@ pub struct Support {
     /// Commands that wait for pools to be read.
     pub(super) held: Vec<Asked>,
     pub(super) tasks: Tasks,
-    pub(super) purges: Purges,
+    pub(super) purges: Timetable,
+    pub(super) mirror_snapshots: Timetable,
+    pub(super) mirrored: BTreeMap<Level, Mirrored>,
+    /// Those whose turn is under way.
+    pub(super) busy: BTreeSet<Level>,
     pub(super) loads: Loads,
-    /// A trash is being purged; one at a time is.
-    pub(super) purging: bool,
-    /// The option with the schedule for all pools, as it was read last.
-    pub(super) option: Option<String>,
 }
 
 impl Support {
@@ -103,6 +103,7 @@ impl Support {
     /// Reads pools that are not known yet, and forgets those that are gone.
     pub(super) fn read_pools(&mut self, c: &Cluster<'_>, out: &mut Orders) {
         self.pools.retain(|pool, _| is_for_images(c, *pool));
+        self.mirrored.retain(|level, _| level.pool.is_some_and(|pool| self.pools.contains_key(&pool)));
         let wanted = |pool: &PoolId| match self.pools.get(pool) {
             None => is_for_images(c, *pool),
             Some(Known::Failed(at)) => c.now.since(*at) >= READ_AGAIN,
@@ -135,11 +136,24 @@ impl Support {
     pub(super) fn take(&mut self, c: &Cluster<'_>, pool: PoolId, kept: Kept) {
         self.pools.insert(pool, Known::Read(kept.namespaces.into_iter().collect(), c.now));
         self.tasks.load(pool, kept.tasks);
-        self.purges.forget(pool);
-        for (key, text) in kept.schedules {
-            if let Some(level) = Level::of_key(&key).filter(|l| l.pool == Some(pool)) {
-                self.purges.set(level, Schedule::read(&text), c.now);
+        for (table, kept) in
+            [(&mut self.purges, kept.schedules), (&mut self.mirror_snapshots, kept.mirror_schedules)]
+        {
+            table.forget(pool);
+            for (key, text) in kept {
+                if let Some(level) = Level::of_key(&key).filter(|l| l.pool == Some(pool)) {
+                    table.set(level, Schedule::read(&text), c.now);
+                }
             }
+        }
+        self.take_mirrored(pool, kept.mirrored);
+    }
+
+    fn take_mirrored(&mut self, pool: PoolId, images: Vec<Mirrored>) {
+        self.mirrored.retain(|level, _| level.pool != Some(pool));
+        for image in images {
+            let at = Place { pool, namespace: image.namespace.clone() };
+            self.mirrored.insert(Level::of(at, Some(image.id.clone())), image);
         }
     }
 
@@ -148,6 +162,7 @@ impl Support {
             *at = c.now;
             if let Ok(Done::Pool(kept)) = result {
                 *namespaces = kept.namespaces.into_iter().collect();
+                self.take_mirrored(pool, kept.mirrored);
             }
         }
     }

@@ -89,6 +89,7 @@ impl Yard {
                     namespaces: self.namespaces.clone(),
                     tasks: of(TASKS).map(|((_, n, _), v)| (n.clone(), v.clone())).collect(),
                     schedules: of(TRASH_SCHEDULES).map(|((_, _, k), v)| (k.clone(), v.clone())).collect(),
+                    ..Kept::default()
                 }))
             }
             Job::LookAt(_, name) => self.images.get(name).cloned().map(Done::Image).ok_or(Errno::ENOENT),

@@ -10,6 +10,7 @@ use command::print::{Align, TextTable};
 use command::{Answer, Ask, Format, Output, as_json, done, fail, need, render, text};
 use mgr_core::secrets::shown;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use types::Errno;
 use types::conf::ConfFile;
 
@@ -29,6 +30,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("config-key put", Keys(key_set)),
     ("config-key rm", Keys(key_rm)),
     ("config-key del", Keys(key_rm)),
+    ("config-key swap", Keys(key_swap)),
     ("config-key exists", Read(key_exists)),
     ("config-key ls", Read(key_ls)),
     ("config-key list", Read(key_ls)),
@@ -321,6 +323,28 @@ fn key_set(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
     }
     keys.set(key.clone(), value);
     done(format!("set {key}"))
+}
+
+/// loligo's own. If `key` has the value `old`, or none without that, it makes all changes of the input: a
+/// JSON object of keys, each with its new value or null.
+fn key_swap(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
+    const INPUT_MAX: usize = 4 << 20;
+    let key = need(a, "key")?;
+    if a.input.len() > INPUT_MAX {
+        return fail(Errno::EFBIG, format!("the changes have more than {INPUT_MAX} bytes"));
+    }
+    let changes: BTreeMap<String, Option<String>> = serde_json::from_slice(&a.input)
+        .map_err(|_| (Errno::EINVAL, "the input is no JSON object of texts and nulls".to_owned()))?;
+    if keys.get(&key).map(|value| &value[..]) != a.str("old").as_deref().map(str::as_bytes) {
+        return fail(Errno::ECANCELED, format!("key '{key}' has another value"));
+    }
+    for (key, value) in changes {
+        match value {
+            Some(value) => keys.set(key, value.into()),
+            None => keys.remove(&key),
+        }
+    }
+    done("")
 }
 
 fn key_rm(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {

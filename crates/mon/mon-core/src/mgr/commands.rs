@@ -159,6 +159,9 @@ fn module_enable(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     if always_on(mgr.peek_external(), mgr.peek()).contains(&module) {
         return done(format!("module '{module}' is already enabled (always-on)"));
     }
+    if module == "snap_schedule" && !mgr.peek_external() {
+        return done(format!("module '{module}' is built in"));
+    }
     external_only(mgr)?;
     let m = mgr.peek();
     let (all, cannot) = support(m, &module);

@@ -279,7 +279,7 @@ impl MonCore {
         }
         let allowed = caller.role == Role::Local || peer.is_some_and(|p| rights::command(p, caller.way, ask));
         // Arguments that may hold a secret are in no log.
-        let silent = matches!(prefix, "config set" | "config-key set" | "config-key put");
+        let silent = matches!(prefix, "config set" | "config-key set" | "config-key put" | "config-key swap");
         let audit = |what: &str| {
             let e = caller.entity();
             v.audit(LogPrio::INFO, format!("from='{e}' entity='{e}' cmd={}{what}", show(cmd)));

@@ -252,7 +252,7 @@ impl Cluster {
 fn empty_pools(job: &Job) -> Result<Done, Errno> {
     match job {
         Job::ReadPool(_) => Ok(Done::Pool(Kept::default())),
-        Job::Keep { .. } | Job::Purge(_) => Ok(Done::Nothing),
+        Job::Keep { .. } | Job::Purge(_) | Job::MirrorSnapshot(..) => Ok(Done::Nothing),
         Job::Names(_) => Ok(Done::Names(BTreeMap::new())),
         Job::LookAt(..) | Job::LookInTrash(..) | Job::Work { .. } => Err(Errno::ENOENT),
     }

@@ -117,10 +117,7 @@ fn what_programs_look_for_is_there() {
 #[test]
 fn work_that_the_manager_does_not_do_is_refused_so_that_clients_do_it() {
     let mut w = World::new(1);
-    let commands = [
-        r#"{"prefix":"rbd mirror snapshot schedule add","level_spec":"p/","interval":"1h"}"#,
-        r#"{"prefix":"rbd mirror snapshot schedule list"}"#,
-    ];
+    let commands = [r#"{"prefix":"rbd mirror snapshot schedule dump"}"#];
     for c in commands {
         let (ret, outs, out) = w.command(Role::Mgr, c);
         let said = (ret, outs.starts_with("No handler found for 'rbd "), out.is_empty());

@@ -168,6 +168,12 @@ fn every_command_is_asked() {
     let of_stock = mon_core::table::prefixes().into_iter().filter(|p| !p.starts_with("format-level "));
     // Volumes need an MDS: `tests/clients/fs/volumes_stock.sh` compares their commands with stock's.
     let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("volumes"));
+    // These need disks and a steward: `tests/clients/steward` runs them.
+    let of_stock = of_stock
+        .filter(|p| !matches!(mon_core::rights::py_module(p), Some("devicehealth" | "snap_schedule")));
+    let of_stock = of_stock.filter(|p| !p.ends_with("-life-expectancy") && *p != "config-key swap");
+    // These need mirrored pools: `tests/clients/rbd/failover.sh` runs them.
+    let of_stock = of_stock.filter(|p| !p.starts_with("rbd mirror snapshot schedule "));
     let missing: Vec<&str> = of_stock.filter(|p| !asked.contains(*p)).collect();
     assert!(missing.is_empty(), "no file of golden/words asks {missing:?}");
 }

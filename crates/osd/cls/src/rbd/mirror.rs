@@ -5,8 +5,9 @@ use super::snapshot;
 use super::util::{Listing, bytes_of, read_key, read_opt, remove_key, start_and_max, write_key};
 use crate::{ClsContext, ClsError};
 use bytes::Bytes;
-use denc::{Decode, Decoder, DencError, Encode, Encoder};
+use denc::Decoder;
 use std::collections::BTreeMap;
+use types::rbd::mirror::{Direction, ImageState, Mirror, Peer, SnapState};
 use types::rbd::{MirrorNamespace, snap_ns};
 use types::{Errno, SnapId, Utime};
 
@@ -22,20 +23,6 @@ pub const IMAGE: &str = "image_";
 const MODE_OFF: u32 = 0;
 const MODE_LAST: u32 = 2;
 
-/// MIRROR_IMAGE_STATE_*.
-pub mod image_state {
-    #![allow(missing_docs)]
-    pub const DISABLING: u8 = 0;
-    pub const ENABLED: u8 = 1;
-}
-/// MIRROR_PEER_DIRECTION_*.
-pub mod direction {
-    #![allow(missing_docs)]
-    pub const RX: u8 = 0;
-    pub const TX: u8 = 1;
-    pub const RX_TX: u8 = 2;
-}
-
 fn image_key(id: &str) -> String {
     format!("{IMAGE}{id}")
 }
@@ -49,85 +36,10 @@ fn invalid<T>() -> Result<T, ClsError> {
     Err(Errno::EINVAL.into())
 }
 
-/// A cluster that we mirror with (`cls::rbd::MirrorPeer`).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Peer {
-    pub uuid: String,
-    pub site: String,
-    pub client: String,
-    pub pool: i64,
-    pub direction: u8,
-    pub mirror_uuid: String,
-    pub last_seen: Utime,
-}
-impl Encode for Peer {
-    fn encode(&self, e: &mut Encoder) {
-        e.versioned(2, 1, |e| {
-            e.put(&self.uuid);
-            e.put(&self.site);
-            e.put(&self.client);
-            e.i64(self.pool);
-            e.u8(self.direction);
-            e.put(&self.mirror_uuid);
-            e.put(&self.last_seen);
-        });
-    }
-}
-impl Decode for Peer {
-    const MIN_SIZE: usize = 26;
-    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (v, mut d) = d.open("MirrorPeer", 2)?;
-        let mut p = Peer {
-            uuid: d.string()?,
-            site: d.string()?,
-            client: d.string()?,
-            // Stored and sent as none since 15.x.
-            pool: d.i64().map(|_| -1)?,
-            direction: direction::RX_TX,
-            mirror_uuid: String::new(),
-            last_seen: Utime::ZERO,
-        };
-        if v >= 2 {
-            (p.direction, p.mirror_uuid, p.last_seen) = (d.u8()?, d.string()?, d.get()?);
-        }
-        Ok(p)
-    }
-}
-impl Peer {
-    fn is_valid(&self) -> bool {
-        let may_be_named = match self.direction {
-            direction::TX => true,
-            direction::RX | direction::RX_TX => !self.client.is_empty(),
-            _ => false,
-        };
-        may_be_named && !self.uuid.is_empty() && !self.site.is_empty()
-    }
-}
-
-/// A mirrored image (`cls::rbd::MirrorImage`).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MirrorImage {
-    pub mode: u8,
-    pub global_image_id: String,
-    pub state: u8,
-}
-impl Encode for MirrorImage {
-    fn encode(&self, e: &mut Encoder) {
-        e.versioned(2, 1, |e| {
-            e.put(&self.global_image_id);
-            e.u8(self.state);
-            e.u8(self.mode);
-        });
-    }
-}
-impl Decode for MirrorImage {
-    const MIN_SIZE: usize = 11;
-    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (v, mut d) = d.open("MirrorImage", 2)?;
-        let (global_image_id, state) = (d.string()?, d.u8()?);
-        let mode = if v >= 2 { d.u8()? } else { 0 };
-        Ok(MirrorImage { mode, global_image_id, state })
-    }
+fn is_valid(peer: &Peer) -> bool {
+    let may_be_named =
+        Direction::of(peer.direction).is_some() && (!peer.is_source() || !peer.client.is_empty());
+    may_be_named && !peer.uuid.is_empty() && !peer.site.is_empty()
 }
 
 /// -> u32.
@@ -192,11 +104,11 @@ fn must_be_enabled(ctx: &mut dyn ClsContext) -> Result<(), ClsError> {
 pub fn mirror_peer_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let peer: Peer = Decoder::new(input).get()?;
     must_be_enabled(ctx)?;
-    if !peer.is_valid() {
+    if !is_valid(&peer) {
         return invalid();
     }
     let ours = ctx.omap_get_val(UUID.as_bytes())?;
-    if peer.uuid.as_bytes() == ours || peer.direction == direction::TX {
+    if peer.uuid.as_bytes() == ours || peer.direction == Direction::Tx as u8 {
         return invalid();
     }
     for p in peers(ctx)? {
@@ -223,7 +135,7 @@ pub fn mirror_peer_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 pub fn mirror_peer_ping(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let (site, mirror_uuid, dir) = (d.string()?, d.string()?, d.u8()?);
-    if dir != direction::TX {
+    if dir != Direction::Tx as u8 {
         return invalid();
     }
     must_be_enabled(ctx)?;
@@ -247,18 +159,17 @@ pub fn mirror_peer_ping(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
                 uuid: types::Fsid::from_random(uuid).to_string(),
                 site,
                 client: String::new(),
-                pool: -1,
-                direction: direction::TX,
+                direction: Direction::Tx as u8,
                 mirror_uuid,
                 last_seen: Utime::ZERO,
             }
         }
     };
-    if peer.direction == direction::RX {
-        peer.direction = direction::RX_TX;
+    if peer.direction == Direction::Rx as u8 {
+        peer.direction = Direction::RxTx as u8;
     }
     peer.last_seen = ctx.now();
-    if !peer.is_valid() {
+    if !is_valid(&peer) {
         return invalid();
     }
     write_key(ctx, &peer_key(&peer.uuid), &peer)?;
@@ -301,14 +212,14 @@ pub fn mirror_image_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (start, max) = start_and_max(input)?;
     let listing = Listing::gather(ctx, IMAGE, &start, max)?;
     let ids: Vec<(Bytes, String)> =
-        listing.typed::<MirrorImage>()?.into_iter().map(|(k, i)| (k, i.global_image_id)).collect();
+        listing.typed::<Mirror>()?.into_iter().map(|(k, i)| (k, i.global_id)).collect();
     Ok(bytes_of(&ids))
 }
 
 /// string image id -> MirrorImage.
 pub fn mirror_image_get(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let id = Decoder::new(input).string()?;
-    let image: MirrorImage = read_key(ctx, &image_key(&id))?;
+    let image: Mirror = read_key(ctx, &image_key(&id))?;
     Ok(bytes_of(&image))
 }
 
@@ -320,7 +231,7 @@ pub fn mirror_image_get_image_id(ctx: &mut dyn ClsContext, input: &Bytes) -> Out
 }
 
 /// The mirrored image of a global id.
-pub fn image_of_global(ctx: &mut dyn ClsContext, global_id: &str) -> Result<MirrorImage, ClsError> {
+pub fn image_of_global(ctx: &mut dyn ClsContext, global_id: &str) -> Result<Mirror, ClsError> {
     let id: String = read_key(ctx, &global_key(global_id))?;
     read_key(ctx, &image_key(&id))
 }
@@ -328,17 +239,17 @@ pub fn image_of_global(ctx: &mut dyn ClsContext, global_id: &str) -> Result<Mirr
 /// string image id, MirrorImage. A global id is one image's for good.
 pub fn mirror_image_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, image): (String, MirrorImage) = (d.string()?, d.get()?);
-    let global = global_key(&image.global_image_id);
-    match read_opt::<MirrorImage>(ctx, &image_key(&id))? {
-        Some(there) if there.global_image_id != image.global_image_id => return invalid(),
+    let (id, image): (String, Mirror) = (d.string()?, d.get()?);
+    let global = global_key(&image.global_id);
+    match read_opt::<Mirror>(ctx, &image_key(&id))? {
+        Some(there) if there.global_id != image.global_id => return invalid(),
         Some(_) => {}
         None => {
             if read_opt::<String>(ctx, &global)?.is_some() {
                 return Err(Errno::EEXIST.into());
             }
             // It was disabled before this came.
-            if image.state == image_state::DISABLING {
+            if image.is(ImageState::Disabling) {
                 return Err(Errno::ENOENT.into());
             }
         }
@@ -351,13 +262,13 @@ pub fn mirror_image_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string image id; it must be in state "disabling".
 pub fn mirror_image_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let id = Decoder::new(input).string()?;
-    let image: MirrorImage = read_key(ctx, &image_key(&id))?;
-    if image.state != image_state::DISABLING {
+    let image: Mirror = read_key(ctx, &image_key(&id))?;
+    if !image.is(ImageState::Disabling) {
         return Err(Errno::EBUSY.into());
     }
     remove_key(ctx, &image_key(&id))?;
-    remove_key(ctx, &global_key(&image.global_image_id))?;
-    super::mirror_status::remove_statuses(ctx, &image.global_image_id)?;
+    remove_key(ctx, &global_key(&image.global_id))?;
+    super::mirror_status::remove_statuses(ctx, &image.global_id)?;
     Ok(DONE)
 }
 
@@ -387,13 +298,11 @@ pub fn mirror_image_snapshot_unlink_peer(ctx: &mut dyn ClsContext, input: &Bytes
 
 /// u64 snap, u8 complete, u64 last copied object (kept for non-primary snapshots only).
 pub fn mirror_image_snapshot_set_copy_progress(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
-    const NON_PRIMARY: u8 = 2;
-    const NON_PRIMARY_DEMOTED: u8 = 3;
     let mut d = Decoder::new(input);
     let (id, complete, object): (SnapId, bool, u64) = (d.get()?, d.bool()?, d.u64()?);
     change_snapshot(ctx, id, |ns| {
         ns.complete = complete;
-        if matches!(ns.state, NON_PRIMARY | NON_PRIMARY_DEMOTED) {
+        if matches!(SnapState::of(ns.state), Some(SnapState::NonPrimary | SnapState::NonPrimaryDemoted)) {
             ns.last_copied_object = object;
         }
         Ok(())
@@ -401,10 +310,6 @@ pub fn mirror_image_snapshot_set_copy_progress(ctx: &mut dyn ClsContext, input: 
 }
 
 /// Mirrored images by local id, from `start`, at most `max`.
-pub fn images(
-    ctx: &mut dyn ClsContext,
-    start: &str,
-    max: u64,
-) -> Result<BTreeMap<Bytes, MirrorImage>, ClsError> {
+pub fn images(ctx: &mut dyn ClsContext, start: &str, max: u64) -> Result<BTreeMap<Bytes, Mirror>, ClsError> {
     Ok(Listing::gather(ctx, IMAGE, start, max)?.typed()?.into_iter().collect())
 }

@@ -1,12 +1,13 @@
 //! Reports of mirror daemons, in `rbd_mirroring` and objects near it: statuses of mirrored images (ours, and
 //! those that remote sites left here), instances of daemons, and the images that each of them has.
 
-use super::mirror::{self, Peer, direction, image_state};
+use super::mirror;
 use super::util::{Listing, bytes_of, each_with_prefix, read_opt, remove_key, start_and_max};
 use crate::{ClsContext, ClsError};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use std::collections::{BTreeMap, BTreeSet};
+use types::rbd::mirror::{Direction, ImageState, Peer, SiteStatus, Status};
 use types::{AddrType, EntityAddr, EntityName, Errno, Utime};
 
 type Out = Result<Bytes, ClsError>;
@@ -20,46 +21,6 @@ const MAP: &str = "image_map_";
 
 const STATE_UNKNOWN: u8 = 0;
 const STATE_ERROR: u8 = 1;
-
-/// One site's view of an image (`cls::rbd::MirrorImageSiteStatus`). An empty uuid is this site.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct SiteStatus {
-    mirror_uuid: String,
-    state: u8,
-    description: String,
-    last_update: Utime,
-    up: bool,
-}
-impl SiteStatus {
-    fn encode_meta(&self, e: &mut Encoder, with_uuid: bool) {
-        if with_uuid {
-            e.put(&self.mirror_uuid);
-        }
-        e.u8(self.state);
-        e.put(&self.description);
-        e.put(&self.last_update);
-        e.bool(self.up);
-    }
-}
-impl Encode for SiteStatus {
-    fn encode(&self, e: &mut Encoder) {
-        // Another site's is not for decoders that know of one site only.
-        let v = if self.mirror_uuid.is_empty() { 1 } else { 2 };
-        e.versioned(v, v, |e| self.encode_meta(e, v >= 2));
-    }
-}
-impl Decode for SiteStatus {
-    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (v, mut d) = d.open("MirrorImageSiteStatus", 2)?;
-        Ok(SiteStatus {
-            mirror_uuid: if v >= 2 { d.string()? } else { String::new() },
-            state: d.u8()?,
-            description: d.string()?,
-            last_update: d.get()?,
-            up: d.bool()?,
-        })
-    }
-}
 
 /// The stored form: who said so, and what (`MirrorImageSiteStatusOnDisk`): two structs in a row, without one
 /// around.
@@ -93,30 +54,6 @@ impl Decode for Stored {
     }
 }
 
-/// All sites' views (`cls::rbd::MirrorImageStatus`), ours first if there.
-#[derive(Default)]
-struct Status {
-    sites: Vec<SiteStatus>,
-}
-impl Status {
-    fn local(&self) -> Option<&SiteStatus> {
-        self.sites.iter().find(|s| s.mirror_uuid.is_empty())
-    }
-    fn remote(&self) -> impl Iterator<Item = &SiteStatus> {
-        self.sites.iter().filter(|s| !s.mirror_uuid.is_empty())
-    }
-}
-impl Encode for Status {
-    fn encode(&self, e: &mut Encoder) {
-        e.versioned(2, 1, |e| {
-            self.local().cloned().unwrap_or_default().encode_meta(e, false);
-            e.bool(self.local().is_some());
-            e.count(self.remote().count());
-            self.remote().for_each(|s| s.encode_meta(e, true));
-        });
-    }
-}
-
 fn local_key(global_id: &str) -> String {
     format!("{LOCAL}{global_id}")
 }
@@ -138,7 +75,7 @@ pub fn mirror_image_status_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (global_id, said): (String, SiteStatus) = (d.string()?, d.get()?);
     // Not an error: the image may have gone while the daemon looked at it.
     match mirror::image_of_global(ctx, &global_id) {
-        Ok(image) if image.state == image_state::ENABLED => {}
+        Ok(image) if image.is(ImageState::Enabled) => {}
         _ => return Ok(DONE),
     }
     let key = match &*said.mirror_uuid {
@@ -201,7 +138,7 @@ pub fn mirror_image_status_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out 
     let images = mirror::images(ctx, &start, max)?;
     let mut statuses = BTreeMap::new();
     for (id, image) in &images {
-        if let Ok(s) = status(ctx, &image.global_image_id, &up) {
+        if let Ok(s) = status(ctx, &image.global_id, &up) {
             statuses.insert(id.clone(), s);
         }
     }
@@ -210,12 +147,12 @@ pub fn mirror_image_status_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out 
 
 /// One state for all sites together.
 fn summary(dir: u8, tx_uuids: &BTreeSet<String>, s: &Status) -> u8 {
-    let mut state = match dir {
-        direction::RX | direction::RX_TX => s.local().filter(|l| l.up).map(|l| l.state),
+    let mut state = match Direction::of(dir) {
+        Some(Direction::Rx | Direction::RxTx) => s.local().filter(|l| l.up).map(|l| l.state),
         _ => None,
     };
     let mut unmatched = 0;
-    if matches!(dir, direction::TX | direction::RX_TX) {
+    if matches!(Direction::of(dir), Some(Direction::Tx | Direction::RxTx)) {
         unmatched = tx_uuids.len();
         for r in s.remote() {
             if tx_uuids.contains(&r.mirror_uuid) {
@@ -237,18 +174,18 @@ fn summary(dir: u8, tx_uuids: &BTreeSet<String>, s: &Status) -> u8 {
 pub fn mirror_image_status_get_summary(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let peers: Vec<Peer> = if d.is_empty() { Vec::new() } else { d.get()? };
-    let mut dir = peers.first().map_or(direction::RX, |p| p.direction);
+    let mut dir = peers.first().map_or(Direction::Rx as u8, |p| p.direction);
     let mut tx_uuids = BTreeSet::new();
-    for p in peers.iter().filter(|p| p.direction != direction::RX) {
+    for p in peers.iter().filter(|p| p.direction != Direction::Rx as u8) {
         tx_uuids.insert(p.mirror_uuid.clone());
         if dir != p.direction {
-            dir = direction::RX_TX;
+            dir = Direction::RxTx as u8;
         }
     }
     let up = watchers(ctx)?;
     let mut counts: BTreeMap<u8, i32> = BTreeMap::new();
     for image in mirror::images(ctx, "", u64::MAX)?.values() {
-        let s = match status(ctx, &image.global_image_id, &up) {
+        let s = match status(ctx, &image.global_id, &up) {
             Err(e) if e.errno == Errno::ENOENT => Status::default(),
             other => other?,
         };
@@ -302,7 +239,7 @@ pub fn mirror_image_instance_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Ou
     let mut found: BTreeMap<Bytes, Instance> = BTreeMap::new();
     if max > 0 {
         for (id, image) in mirror::images(ctx, &start, u64::MAX)? {
-            if let Ok(i) = instance(ctx, &image.global_image_id, &up) {
+            if let Ok(i) = instance(ctx, &image.global_id, &up) {
                 found.insert(id, i);
             }
             if found.len() as u64 >= max {

@@ -31,6 +31,10 @@ impl Planner<'_> {
         let has_daemons = self.world.members().any(|(_, host)| !host.daemons.is_empty());
         if self.conf().is_err() || !(has_daemons || self.files.contains(files::MON)) {
             self.new_cluster(&mons, nets)?;
+            // A former cluster's keys are void, but not the files that the operator has brought.
+            let named =
+                spec.steward().files().into_iter().chain(spec.backends.iter().flat_map(|all| all.files()));
+            self.files.extend(named.filter(|file| self.world.files.contains(file)));
         }
         let mut conf = self.conf()?.clone();
         nets.write(&mut conf);
@@ -72,6 +76,7 @@ impl Planner<'_> {
         spec.vlan_ranges.iter().for_each(|ranges| self.local(Stage::SetVlanRanges(ranges.clone())));
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
         self.dashboards(spec)?;
+        self.stewards(spec)?;
         self.at_monitor(Step::Health)
     }
 
@@ -87,6 +92,20 @@ impl Planner<'_> {
                 // Another build may lack the unit.
                 let ip = self.mon_address(name).map_or_else(|| self.address(name, host.address), Ok)?;
                 self.step(name, Step::StartDashboard(name.into(), (ip, port).into()))?;
+            }
+        }
+        for (name, wanted) in &spec.hosts {
+            let host = self.world.host(name)?;
+            if !is_wanted && host.serves_disks {
+                self.step(name, Step::ServeDisks(name.clone(), false))?;
+            } else if is_wanted
+                && !host.serves_disks
+                && !wanted.osds.is_empty()
+                && host.package != Package::Other
+            {
+                self.at_monitor(Step::DiskUser(name.clone()))?;
+                self.alone(name, Step::ServeDisks(name.clone(), true))?;
+                self.local(Stage::Delete(files::disk_keyring(name)));
             }
         }
         Ok(())

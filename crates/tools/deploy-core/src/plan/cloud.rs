@@ -59,6 +59,9 @@ impl<'w> Planner<'w> {
             self.at_monitor(Step::BackendPools(user, pools))?;
         }
         self.data_pools(spec, users)?;
+        if staying.is_empty() {
+            self.restore(spec, first)?;
+        }
         // After a power cut of all, each waits for a majority. So they start side by side.
         for (name, at) in wanted.iter().filter(|(name, _)| *name == first || stays(name)) {
             self.step(name, Step::StartCloud(*at, spec.tls.filter(|_| *name == first)))?;

@@ -19,6 +19,8 @@ pub enum Stage {
     WriteConf(String),
     /// Writes a new key for the monitors into the working folder.
     NewMonKey,
+    /// Writes a new key for backups into this file of the working folder.
+    NewBackupKey(String),
     /// Deletes a file of the working folder.
     Delete(String),
     /// Takes a host off the working folder's list.

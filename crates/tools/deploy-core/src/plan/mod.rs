@@ -7,6 +7,8 @@ mod hosts;
 mod line;
 mod monitors;
 mod osds;
+mod reboot;
+mod steward;
 mod upgrade;
 
 pub use draft::{Plan, Planner, Stage};

@@ -23,7 +23,8 @@ fn blank(path: &str) -> Place {
 /// Each host has a monitor, an OSD on sdb, and the blank disks sdc and sdd.
 fn running() -> World {
     let mut world = World { conf: Conf::parse(CONF).ok(), new_fsid: "G".into(), ..World::default() };
-    world.files = files::GATHERED.into_iter().chain([files::CONF]).map(String::from).collect();
+    world.files =
+        files::GATHERED.into_iter().chain([files::CONF, "backup-local.key"]).map(String::from).collect();
     let mut cluster = Cluster { fsid: "F".into(), ..Cluster::default() };
     for (n, name) in (0u8..).zip(["a", "b", "c"].map(String::from)) {
         let (id, ip, asked) = (n.into(), [10, 0, 0, n].into(), "sdb".parse().unwrap());
@@ -49,6 +50,7 @@ fn running() -> World {
             pushed: vec![CONF.into()],
             daemons: vec![(Daemon::Mon(name.clone()), State::Running), (Daemon::Osd(id), State::Running)],
             osds: vec![record],
+            serves_disks: true,
             places: vec![sdb, blank("/dev/sdc"), blank("/dev/sdd")],
             ..Host::default()
         };
@@ -120,13 +122,19 @@ fn has_in_order(text: &str, parts: &[&str]) {
 
 const IDLE: &str = "a: gather keys; \na: serve the web page at 10.0.0.0:8443; \
     b: serve the web page at 10.0.0.1:8443; c: serve the web page at 10.0.0.2:8443; \n\
-    a: check the cluster's health; ";
+    a: set targets, stores and schedules; \na: run the steward; b: run the steward; \
+    c: run the steward; \na: check the cluster's health; ";
 
 #[test]
 fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_it() {
     let off = apply(&running(), &format!("dashboard = false\n{SPEC}"));
     assert!(off.contains("c: serve no web page") && !off.contains("8443"), "{off}");
     assert!(apply(&running(), &format!("dashboard_port = 9443\n{SPEC}")).contains("10.0.0.2:9443"));
+    has_in_order(
+        &apply(&bare(), SPEC),
+        &["user for orders for the disks of b", "b: take the web page's orders"],
+    );
+    assert!(off.contains("b: take no more orders"), "{off}");
     let with_cloud = SPEC.replacen("'mon'", "'mon', 'cloud'", 1);
     assert!(!apply(&running(), &with_cloud).contains("web page"));
     assert!(apply(&running(), &format!("dashboard = true\n{with_cloud}")).contains("10.0.0.2:8443"));
@@ -172,10 +180,17 @@ fn names_and_addresses_are_checked_before_the_first_change() {
 }
 
 #[test]
+fn a_new_cluster_keeps_the_key_of_its_backups() {
+    let file = format!("{SPEC}\n[stores.old]\nurl = '/srv/backups'\n");
+    let plan = apply(&World { files: ["backup-old.key".into()].into(), ..bare() }, &file);
+    assert!(plan.contains("backup-local.key") && !plan.contains("backup-old.key"), "{plan}");
+}
+
+#[test]
 fn no_new_cluster_is_made_over_an_old_one() {
     let lost_folder = World { conf: None, files: [].into(), may_overwrite_conf: true, ..running() };
     has_in_order(&apply(&lost_folder, SPEC), &["refused", "another cluster", "config pull"]);
-    let lost_keys = World { files: [files::CONF.into()].into(), ..running() };
+    let lost_keys = World { files: [files::CONF, "backup-local.key"].map(String::from).into(), ..running() };
     assert_eq!(apply(&lost_keys, SPEC), IDLE);
     let mut lost_monitors = running();
     for host in lost_monitors.hosts.values_mut().flatten() {

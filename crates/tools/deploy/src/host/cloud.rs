@@ -3,11 +3,11 @@
 use super::cluster::Ceph;
 use super::system::{entries, exists, give, in_memory, put, say, word};
 use super::{setup, units};
-use crate::api::Api;
 use crate::cloud_needs::{COMPUTE_PACKAGES, OPTIONAL_PACKAGES, PGS, POOLS, users};
 use crate::data_pools;
 use crate::wire::{Files, Level};
 use anyhow::Context;
+use cloud_client::Api;
 use deploy_core::erasure::{ErasureCode, data_pool};
 use deploy_core::spec::NOVNC;
 use deploy_core::{Daemon, Failure, files};

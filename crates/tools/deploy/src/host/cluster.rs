@@ -7,7 +7,7 @@ use crate::wire::Level;
 use anyhow::{Context, ensure};
 use deploy_core::facts::{Cluster, ConfigEntry, Osd};
 use deploy_core::reserved::MEMORY_OPTIONS;
-use deploy_core::{Daemon, Failure};
+use deploy_core::{Daemon, Failure, Step};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -74,7 +74,7 @@ impl Ceph {
         system::run(&self.line(words))
     }
 
-    /// Runs `ceph`, `rbd` or `s3`.
+    /// Runs `ceph`, or another of our tools with the same flags.
     pub fn run_tool(&self, tool: &str, words: &[&str]) -> anyhow::Result<String> {
         if tool == "ceph" {
             return self.run(words);
@@ -214,6 +214,19 @@ impl Ceph {
 
     fn reweight(&self, id: u32, weight: f64) -> anyhow::Result<()> {
         self.run(&["osd", "crush", "reweight", &format!("osd.{id}"), &weight.to_string()]).map(drop)
+    }
+
+    /// Takes a step by which an OSD leaves the cluster, or enters it. False for all others.
+    pub fn take_for_osd(&self, step: &Step) -> anyhow::Result<bool> {
+        match step {
+            Step::Drain(ids) => self.drain(ids)?,
+            Step::AwaitDown(id) => self.await_down(*id)?,
+            Step::Destroy(id) => self.end_osd("destroy", *id)?,
+            Step::DropOsd(id) => self.end_osd("purge", *id)?,
+            Step::Weigh(id) => self.weigh(*id)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
     }
 
     /// A weight of 0 empties an OSD also in a small cluster, where `out` can leave PGs on it.

@@ -14,18 +14,24 @@ mod luks;
 mod mds;
 mod members;
 mod mon;
+mod orders;
 mod osd;
 mod places;
 mod prepare;
+mod reboot;
 mod records;
 mod secrets;
 mod setup;
+mod smart;
+mod steward;
 mod system;
 mod units;
 
 pub use facts::look;
+pub use orders::serve as serve_orders;
 pub use osd::prestart;
 pub use prepare::examine;
+pub use smart::collect as collect_smart;
 pub use system::new_uuid;
 
 pub use cloud::home as cloud_home;
@@ -73,12 +79,12 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
             prepare::prepare(disks, *share, *id, fs_type.as_deref(), file(files::BOOTSTRAP_OSD)?)?;
         }
         Step::ReplaceDb(id, path) => db::replace(*id, path)?,
-        Step::Activate(path) => osd::activate(path)?,
-        Step::Drain(ids) => Ceph::admin()?.drain(ids)?,
-        Step::AwaitDown(id) => Ceph::admin()?.await_down(*id)?,
-        Step::Destroy(id) => Ceph::admin()?.end_osd("destroy", *id)?,
-        Step::DropOsd(id) => Ceph::admin()?.end_osd("purge", *id)?,
-        Step::Weigh(id) => Ceph::admin()?.weigh(*id)?,
+        Step::Activate(path) => osd::activate(path).map(|()| smart::equip_host())?,
+        Step::Drain(_) | Step::AwaitDown(_) | Step::Destroy(_) | Step::DropOsd(_) | Step::Weigh(_) => {
+            Ceph::admin()?.take_for_osd(step)?;
+        }
+        Step::DiskUser(host) => given = orders::make_user(host)?,
+        Step::ServeDisks(_, runs) => orders::set_service(files.values().next().filter(|_| *runs))?,
         Step::DropBucket(name) => _ = Ceph::admin()?.run(&["osd", "crush", "rm", name])?,
         Step::RenameBucket(old, new) => {
             _ = Ceph::admin()?.run(&["osd", "crush", "rename-bucket", old, new])?
@@ -93,6 +99,20 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::JoinS3(endpoint) => gateways::join_s3(endpoint, file(files::OPENRC)?)?,
         Step::StartDashboard(monitor, at) => dashboard::start(monitor, *at)?,
         Step::StopDashboard(monitor) => dashboard::stop(monitor)?,
+        Step::StartSteward(monitor) => steward::start(monitor)?,
+        Step::SetMirror(monitor, runs) => steward::set_mirror(monitor, *runs)?,
+        Step::ConfigureSteward(described) => steward::configure(described, files)?,
+        Step::FetchRecordsKey => {
+            given = [(files::RECORDS_KEY.into(), members::query(&["records-key"])?)].into()
+        }
+        Step::LinkSteward => steward::link(file(files::OPENRC)?, file(files::RECORDS_KEY)?)?,
+        Step::RestoreDisks(store, from) => steward::restore_disks(store, from, files)?,
+        Step::RestoreCloud(store, from) => steward::restore_cloud(store, from, files)?,
+        Step::DrainHost(host) => reboot::drain(host)?,
+        Step::ReturnHost(host) => reboot::give_back(host)?,
+        Step::SpareOsds(ids) => reboot::spare_osds(ids)?,
+        Step::ReleaseOsds(ids) => reboot::release_osds(ids)?,
+        Step::Reboot => reboot::begin()?,
         Step::CloudPools => given = cloud::make_pools()?,
         Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
         Step::KeepMembers(names) => members::keep(names)?,

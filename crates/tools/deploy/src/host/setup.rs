@@ -41,6 +41,11 @@ pub fn package() -> anyhow::Result<Package> {
     Ok(if is_same && env::var_os(SENT_LIBRARY).is_none() { Package::Same } else { Package::Other })
 }
 
+/// False once the package has another program than this one, or none.
+pub fn is_installed_program() -> bool {
+    system::is_same_file(INSTALLED, THIS_PROGRAM)
+}
+
 /// Runs dpkg. It waits while another program installs, as on a host that has just booted.
 fn dpkg(words: &[&str]) -> anyhow::Result<()> {
     wait(10 * PATIENCE, || match run(&[&["dpkg"], words].concat()) {

@@ -19,7 +19,7 @@ use crate::layout::Layout;
 use crate::monitors;
 use crate::process::{self, PATIENCE};
 use anyhow::{Context, anyhow, ensure};
-use deploy::api::Api;
+use cloud_client::Api;
 use deploy::initial::{self, FirstNetworks};
 use runtime::say;
 use runtime::say::Progress;
@@ -221,7 +221,7 @@ async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) 
 /// Prints the commands that lead to a first server.
 pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
     let openrc = layout.dir.join("openrc");
-    if let Ok(url) = deploy::api::Login::read(&openrc).and_then(|login| login.dashboard()) {
+    if let Ok(url) = cloud_client::Login::read(&openrc).and_then(|login| login.dashboard()) {
         say::line(&format!("  # in a browser: {url} as admin, with the password in openrc"))?;
     }
     say::line(&format!("  . {}", crate::shell::word(openrc)))?;

@@ -1,9 +1,11 @@
 //! The cloud's members, and the health check about them.
 
 use crate::storage::{self, Check};
+use http_core::{Fault, Method};
 use std::net::SocketAddr;
-use web::format::words;
-use web::{Block, Cell, Column, Page, Row, Table, Tone};
+use web::cloud::{Session, submit};
+use web::format::{escape, words};
+use web::{Action, Block, Cell, Column, Form, Page, Response, Row, Table, Tone, Visit};
 
 pub const URL: &str = "/dashboard/admin/members";
 
@@ -37,8 +39,7 @@ impl Members {
         (!down.is_empty()).then(|| Check {
             badge: Cell::badge("CLOUD_MEMBER_DOWN", Tone::Warn),
             summary: format!("{} of the cloud's {} members {verb} down: {names}", down.len(), self.all.len()),
-            advice: "The API works only while more than half of them are up. Start the member again, or, if it \
-                     is lost for good, run `loligo cloud member remove NAME` and add a new one.",
+            advice: observer::advice("CLOUD_MEMBER_DOWN"),
             details: down.iter().filter_map(place).collect(),
         })
     }
@@ -66,7 +67,19 @@ fn row(member: &Member) -> Row {
     };
     let [api, peer] = member.addresses.map(|both| both.map(|at| at.to_string())).unwrap_or_default();
     let role = Cell::badge(words(member.role), tone);
-    Row::new(&member.name, [Cell::text(&member.name), role, Cell::code(api), Cell::code(peer)])
+    let row = Row::new(&member.name, [Cell::text(&member.name), role, Cell::code(api), Cell::code(peer)]);
+    let remove = Action::link("Remove", format!("{URL}/{}/remove", escape(&member.name))).danger();
+    if matches!(member.role, "down" | "joining") { row.action(remove) } else { row }
+}
+
+pub(super) async fn remove(session: &Session, visit: &Visit, name: &str) -> Result<Response, Fault> {
+    let question = "Remove this member for good? To come back it must join anew, with an empty folder.";
+    let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::text(name)]).danger().cancel(URL);
+    submit(Page::new("Remove a member").under("Members", URL), form, async |_| {
+        let path = format!("/compute/operator/members/{}", escape(name));
+        session.send(Method::Delete, &path, serde_json::Value::Null).await.map(|_| URL.to_owned())
+    })
+    .await
 }
 
 #[cfg(test)]

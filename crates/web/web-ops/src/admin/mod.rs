@@ -42,6 +42,7 @@ impl<B: Backend> Operator<B> {
                 Ok(storage::page(&self.0.clusters(), checks, visit, rest).await?.into())
             }
             ["admin", "members"] => Ok(self.0.members().page().into()),
+            ["admin", "members", name, "remove"] => members::remove(session, visit, name).await,
             ["admin", "hosts"] => hosts::list(session, visit).await,
             ["admin", "hosts", name] => hosts::show(session, visit, name).await,
             ["admin", "hosts", name, action] => hosts::act(session, visit, name, action).await,

@@ -1,7 +1,6 @@
 //! A cluster's first page: health with advice, the servers that suffer, capacity and plots.
 
 use super::cluster::{Cluster, tone, unknown};
-use super::plots::{Plots, Window};
 use super::servers;
 use askama::Template;
 use observer::reports::{Health, Status};
@@ -99,7 +98,7 @@ fn plots(cluster: &Cluster, visit: &Visit) -> Section {
     let (seconds, span) =
         SPANS.into_iter().find(|(s, _)| visit.value("span") == s.to_string()).unwrap_or(SPANS[0]);
     let start = (System::now().as_secs_f64() as u64).saturating_sub(seconds) as u32;
-    let plots = Plots::new(&cluster.observer.history(start), Window { start, seconds: seconds as u32 }, span);
+    let plots = super::plots::of(&cluster.observer.history(start), start, seconds as u32, span);
     let others = SPANS.into_iter().filter(|(other, _)| *other != seconds);
     let links = others.map(|(seconds, span)| Action::link(span, format!("?span={seconds}")));
     links
@@ -140,7 +139,10 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
     };
     let mut page = Page::new("Health").state(state);
     let mut checks = health.as_ref().map(|health| cluster_checks(health)).unwrap_or_default();
-    checks.extend(cloud_checks);
+    // A steward reports the same.
+    if !health.as_ref().is_ok_and(|health| health.checks.contains_key("CLOUD_MEMBER_DOWN")) {
+        checks.extend(cloud_checks);
+    }
     match health {
         Ok(_) if checks.is_empty() => {
             page = page.with(Block::Notice(Tone::Ok, "All health checks pass.".into()))

@@ -1,10 +1,11 @@
 //! Login, logout, password and project. The session's cookie holds a token of the identity service.
 
+use super::factors::SIGN_ON;
 use super::json::Json;
 use super::resource::{Outcome, choices};
 use super::session::{Session, TOKENS};
 use crate::format::escape;
-use crate::{Field, Form, Page, ROOT, Response, Visit};
+use crate::{Action, Field, Form, Page, ROOT, Response, Visit};
 use http_core::{Fault, Method};
 use serde_json::{Value, json};
 
@@ -25,17 +26,25 @@ async fn rescope(s: &Session, project: &str) -> Result<String, Fault> {
     issue(s, json!({"identity": identity, "scope": {"project": {"id": project}}})).await
 }
 
-/// A token for the user's default project, or else for the first.
 async fn authenticate(client: &Session, form: &Form) -> Result<String, Fault> {
-    let user = json!({
-        "name": form.get("user"), "password": form.get("password"), "domain": {"name": form.get("domain")},
-    });
-    let explain = |fault: Fault| match fault == Fault::unauthorized() {
-        true => Fault::new(401, "The user, the password or the domain is wrong."),
-        false => fault,
+    let user = |proof: &str| json!({"user": {"name": form.get("user"), proof: form.get(proof), "domain": {"name": form.get("domain")}}});
+    let (identity, wrong) = match form.given("passcode") {
+        Some(_) => (
+            json!({"methods": ["password", "totp"], "password": user("password"), "totp": user("passcode")}),
+            "The user, the password, the passcode or the domain is wrong.",
+        ),
+        None => (
+            json!({"methods": ["password"], "password": user("password")}),
+            "The user, the password or the domain is wrong.",
+        ),
     };
-    let auth = json!({"identity": {"methods": ["password"], "password": {"user": user}}});
-    let s = client.resume(&issue(client, auth).await.map_err(explain)?).await?;
+    let explain = |fault: Fault| if fault == Fault::unauthorized() { Fault::new(401, wrong) } else { fault };
+    enter(client, &issue(client, json!({"identity": identity})).await.map_err(explain)?).await
+}
+
+/// A token for the user's default project, or else for the first.
+pub async fn enter(client: &Session, token: &str) -> Result<String, Fault> {
+    let s = client.resume(token).await?;
     if !s.project_id.is_empty() {
         return Ok(s.token);
     }
@@ -49,6 +58,9 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
     let fields = [
         Field::text("user", "User"),
         Field::password("password", "Password"),
+        Field::text("passcode", "Passcode")
+            .optional()
+            .hint("From your authenticator, if you have set one up."),
         Field::text("domain", "Domain").value("Default"),
     ];
     let mut form = Form::new(visit, "Log in", fields);
@@ -58,7 +70,14 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
             Err(fault) => form = form.refused(&fault),
         }
     }
-    Ok(Page::new("Log in").with(form).into())
+    let page = Page::new("Log in").with(form);
+    Ok(match client.get(SIGN_ON).await {
+        Ok(provider) => {
+            page.action(Action::link(format!("Log in with {}", provider.name()), "/dashboard/sso"))
+        }
+        Err(_) => page,
+    }
+    .into())
 }
 
 /// Revokes the token, so a copy of the cookie is of no use.
@@ -97,5 +116,8 @@ pub async fn change_password(s: &Session, visit: &Visit) -> Outcome {
             Err(fault) => form.refused(&fault),
         };
     }
-    Ok(Page::new("Change password").with(form).into())
+    Ok(Page::new("Change password")
+        .action(Action::link("Set up an authenticator", "/dashboard/totp"))
+        .with(form)
+        .into())
 }

@@ -5,6 +5,7 @@
 
 mod access;
 mod balancers;
+mod factors;
 mod images;
 mod json;
 mod login;
@@ -16,6 +17,7 @@ mod server_forms;
 mod servers;
 mod session;
 mod topology;
+mod usage;
 mod volumes;
 
 pub use json::Json;
@@ -80,8 +82,11 @@ impl Site for Dashboard {
         let path = visit.path();
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         let client = Session::anonymous(self.api.clone(), &visit.request);
-        if path == ["login"] {
-            return login::login(&client, visit).await;
+        match path[..] {
+            ["login"] => return login::login(&client, visit).await,
+            ["sso"] => return factors::begin_sign_on(&client, visit).await,
+            ["sso", "callback"] => return factors::finish_sign_on(&client, visit).await,
+            _ => {}
         }
         let session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
         let extension = session.is_admin.then_some(&self.extension);
@@ -106,6 +111,7 @@ impl Site for Dashboard {
             (Some((&"logout", [])), _) if visit.is_post() => Box::pin(login::logout(s)),
             (Some((&"projects", [])), _) => Box::pin(login::switch(s, visit)),
             (Some((&"password", [])), _) => Box::pin(login::change_password(s, visit)),
+            (Some((&"totp", [])), _) => Box::pin(factors::enroll(s, visit)),
             (Some((&"servers", rest)), _) => Box::pin(servers::route(s, visit, rest)),
             (Some((&"images", rest)), _) => Box::pin(images::route(s, visit, rest)),
             (Some((&"volumes" | &"snapshots" | &"backups", _)), _) => {

@@ -119,6 +119,7 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
                 [] => show(s, server).await,
                 ["console"] => console(s, visit, server).await,
                 ["log"] => log(s, server).await,
+                ["graphs"] => super::usage::page(s, visit, server, SERVERS.url_of(id)).await,
                 ["rename"] => SERVERS.rename(s, visit, server).await,
                 ["resize"] => server_forms::resize(s, visit, server).await,
                 ["image"] => server_forms::save_image(s, visit, server).await,
@@ -140,7 +141,7 @@ async fn show(s: &Session, server: &Value) -> Outcome {
     if matches!(state, "ACTIVE" | "RESCUE" | "VERIFY_RESIZE") {
         page = page.action(Action::post("Console", format!("{}/console", SERVERS.url_of(id))).primary());
     }
-    page = page.action(form("Log", "log"));
+    page = page.action(form("Log", "log")).action(form("Graphs", "graphs"));
     if s.is_admin {
         page =
             page.action(Action::link("Host and storage", format!("/dashboard/admin/servers/{}", escape(id))));

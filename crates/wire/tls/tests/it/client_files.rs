@@ -14,7 +14,12 @@ fn the_files_of_this_cloud_change_once() {
     let other = cloud("other", "http://b:1/v3");
     fs::write(&openrc, "export OS_AUTH_URL=\"http://a:1/v3\"\nexport OS_PASSWORD=p").unwrap();
     fs::write(&yaml, format!("clouds:\n{other}{}", cloud("loligo", "http://a:1/v3"))).unwrap();
-    let roots = Roots { api: "A".into(), fingerprint: Fingerprint::of(b"A"), console: "C".into() };
+    let roots = Roots {
+        api: "A".into(),
+        fingerprint: Fingerprint::of(b"A"),
+        console: "C".into(),
+        other_fingerprint: None,
+    };
     secure(&openrc, &roots).unwrap();
     secure(&openrc, &roots).unwrap();
 

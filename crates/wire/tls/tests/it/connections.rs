@@ -22,7 +22,7 @@ async fn download(acceptor: &Acceptor, trusted: &Authorities) -> io::Result<usiz
     };
     let client = async {
         let tcp = TcpStream::connect(listener.local_addr()?).await?;
-        let mut stream = Connector::new(trusted.fingerprint.clone()).connect(tcp).await?;
+        let mut stream = Connector::new(trusted.fingerprint.clone().into()).connect(tcp).await?;
         stream.write_u8(1).await?;
         stream.flush().await?;
         stream.read_to_end(&mut Vec::new()).await

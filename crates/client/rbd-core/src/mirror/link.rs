@@ -1,0 +1,351 @@
+//! [`Link`]: a local pool and a peer's, and what a daemon does with one image of theirs.
+//!
+//! It keeps nothing between two calls, so a daemon may be killed at any point.
+
+use super::history::{self, MirrorSnap, Names, SplitBrain};
+use super::image::{RESYNC, set_non_primary, unlink};
+use super::pool::{self, JOURNALS};
+use super::settings::Settings;
+use super::transfer::Transfer;
+use crate::directory::{self, Create, TRASHED_BY_MIRRORING, ignore};
+use crate::header::{Header, Rbd};
+use crate::refusal::{Error, refuse};
+use crate::state::{Access, Image, Open};
+use crate::{metadata, names};
+use rados_core::{Host, Op, Pool};
+use serde_json::{Value, json};
+use std::time::Duration;
+use types::rbd::mirror::{ImageState, Mirror, Replay, SiteStatus};
+use types::rbd::{Parent, feature, op_feature};
+use types::{Errno, PoolId, SnapId};
+
+const NO_PARENT: &str =
+    "its parent's snapshot has not reached this site: mirror the parent, or flatten the clone";
+
+/// What a daemon says of an image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// In short.
+    pub state: Replay,
+    /// For people.
+    pub description: String,
+    /// Nothing is to be done until one of the two images changes.
+    pub is_settled: bool,
+}
+
+impl Report {
+    fn settled(state: Replay, description: &str) -> Report {
+        Report { state, description: description.to_owned(), is_settled: true }
+    }
+    /// For work that is under way, or has failed.
+    pub fn unsettled(state: Replay, description: String) -> Report {
+        Report { state, description, is_settled: false }
+    }
+}
+
+/// See the module's documentation.
+#[derive(Clone)]
+pub struct Link<R: Host> {
+    /// The pool or namespace with the copies.
+    pub local: Pool<R>,
+    /// The one of the same name at the peer.
+    pub remote: Pool<R>,
+    local_uuid: String,
+    remote_uuid: String,
+    peer: String,
+}
+
+/// An image at the peer.
+struct Original {
+    id: String,
+    mirror: Mirror,
+    header: Header,
+}
+
+/// Does something with an image, and closes it.
+async fn with<R: Host, T>(
+    pool: &Pool<R>,
+    id: &str,
+    access: Access,
+    work: impl AsyncFnOnce(&Image<R>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let image = Image::open_id(pool, id, &Open::default()).await?;
+    image.0.access.set(access);
+    let done = work(&image).await;
+    let closed = image.close().await;
+    done.and_then(|done| Ok(closed.map(|()| done)?))
+}
+
+impl<R: Host> Link<R> {
+    /// Makes this site known at the peer. Both pools are in their default namespaces.
+    pub async fn open(local: Pool<R>, remote: Pool<R>, site: &str) -> Result<Link<R>, Error> {
+        let (local_uuid, remote_uuid) = match (pool::uuid(&local).await?, pool::uuid(&remote).await) {
+            (_, Err(Errno::ENOENT)) => return refuse(Errno::ENOENT, "the peer's pool is not mirrored"),
+            (here, Ok(there)) if here == there => {
+                return refuse(Errno::EINVAL, "the peer is this pool itself");
+            }
+            (here, there) => (here, there?),
+        };
+        let peer = pool::ping(&remote, site, &local_uuid).await?;
+        Ok(Link { local, remote, local_uuid, remote_uuid, peer })
+    }
+
+    /// The same for a namespace of the two pools.
+    pub fn in_namespace(&self, name: &str) -> Link<R> {
+        let [local, remote] = [&self.local, &self.remote].map(|pool| pool.in_namespace(name.to_owned()));
+        Link { local, remote, ..self.clone() }
+    }
+
+    /// The newest snapshot id of an image at the peer. While it stays, a settled [`Report`] holds.
+    pub async fn remote_version(&self, id: &str) -> Result<SnapId, Errno> {
+        let op = Op::read().rbd("get_snapcontext", |_| {});
+        self.remote.operate(names::header(id), op).await?.decoded(0)
+    }
+
+    /// Stores a report at both sites.
+    pub async fn publish(&self, global: &str, report: &Report) -> Result<(), Errno> {
+        let said = |mirror_uuid: &str| SiteStatus {
+            mirror_uuid: mirror_uuid.to_owned(),
+            state: report.state as u8,
+            description: report.description.clone(),
+            ..SiteStatus::default()
+        };
+        pool::set_status(&self.local, global, said("")).await?;
+        pool::set_status(&self.remote, global, said(&self.local_uuid)).await
+    }
+
+    /// The pool at this site that has the name of one at the peer.
+    fn counterpart(&self, remote: PoolId) -> Option<PoolId> {
+        match remote == self.remote.id {
+            true => Some(self.local.id),
+            false => self.local.rados.map().pool_by_name(self.remote.rados.map().pool_name(remote)?),
+        }
+    }
+
+    /// The copy of a clone's parent, open at the clone's snapshot.
+    async fn open_parent(&self, parent: &Parent) -> Result<Image<R>, Error> {
+        let missing = Error { errno: Errno::ENOENT, reason: Some(NO_PARENT) };
+        let there = Pool { id: PoolId(parent.pool), ..self.remote.in_namespace(parent.namespace.clone()) };
+        let id = self.counterpart(there.id).ok_or(missing)?;
+        let here = Pool { id, ..self.local.in_namespace(parent.namespace.clone()) };
+        let global = pool::image(&there, &parent.image_id).await?.ok_or(missing)?.global_id;
+        let (id, _) = pool::find(&here, &global).await?.ok_or(missing)?;
+        let (header, original) =
+            (Header::load(&here, &id, true).await?, Header::load(&there, &parent.image_id, true).await?);
+        let snaps = header.mirror_snaps();
+        let base = history::base(&snaps).ok_or(missing)?;
+        // A name alone could be that of an older snapshot, which the parent's next transfer removes.
+        let snap = match base.is_original() {
+            true => header.user_snap(&original.snap(parent.snap)?.info.name).ok().map(|snap| snap.info.id),
+            false => base.fields.snap_seqs.get(&parent.snap.0).copied().map(SnapId),
+        };
+        let how = Open { snap_id: Some(snap.ok_or(missing)?), read_only: true, ..Open::default() };
+        Ok(Image::open_id(&here, &id, &how).await?)
+    }
+
+    /// Makes an empty copy. It is listed first, so that the next call finds what a crash leaves.
+    async fn create(&self, original: &Original, first: &MirrorSnap) -> Result<String, Error> {
+        let (local, header) = (&self.local, &original.header);
+        let name = Settings::load(&self.remote, &original.id, first.id).await?.name;
+        match directory::id_of(local, &name).await {
+            Ok(_) => return refuse(Errno::EEXIST, "another image has its name at this site"),
+            other => ignore(Errno::ENOENT, other.map(drop))?,
+        }
+        let oldest = header.snaps.keys().next().copied().unwrap_or(first.id);
+        let overlap = header.overlap_at(oldest);
+        let parent = match header.parent.as_ref().filter(|_| overlap > 0) {
+            Some(parent) => Some(self.open_parent(parent).await?),
+            None => None,
+        };
+        let default = || local.rados.map().pool_by_name(&local.rados.option("rbd_default_data_pool"));
+        let mut how = Create::like(header);
+        how.features &= !(feature::JOURNALING | feature::DIRTY_CACHE);
+        how.data_pool = header.data_pool.and_then(|pool| self.counterpart(pool)).or_else(default);
+        let id = directory::new_id(&local.rados);
+        pool::set_image(local, &id, &original.mirror, ImageState::Creating).await?;
+        directory::create_unnamed(local, &id, header.size_at(oldest)?, &how).await?;
+        local.operate(names::header(&id), set_non_primary(Op::write(), true)).await?;
+        if let Some(parent) = parent {
+            let is_old = header.op_features & op_feature::CLONE_CHILD == 0;
+            parent.attach(local, &id, parent.snap(), overlap, is_old).await?;
+            parent.close().await?;
+        }
+        directory::link(local, &name, &id).await?;
+        pool::set_image(local, &id, &original.mirror, ImageState::Enabled).await?;
+        Ok(id)
+    }
+
+    /// Moves a copy to the trash, where it waits for `rbd_mirroring_delete_delay`.
+    async fn discard(&self, id: &str, mirror: &Mirror) -> Result<(), Error> {
+        let local = &self.local;
+        let delay =
+            Duration::from_secs(local.rados.option("rbd_mirroring_delete_delay").parse().unwrap_or(0));
+        let name = match directory::name_of(local, id).await {
+            Err(Errno::ENOENT) => format!("unnamed.{id}"),
+            name => name?,
+        };
+        directory::trash_move_by(TRASHED_BY_MIRRORING, local, &name, id, &name, delay).await?;
+        // Whoever restores it gets an ordinary image with its last whole state.
+        let release = async |image: &Image<R>| {
+            image.undo_transfer().await?;
+            image.remove_mirror_snaps(|_| true).await?;
+            Ok(image.change_header(set_non_primary(Op::write(), false)).await?)
+        };
+        match with(local, id, Access::Operator, release).await {
+            Err(e) if e.errno != Errno::ENOENT => return Err(e),
+            _ => {}
+        }
+        Ok(pool::remove_image(local, id, mirror).await?)
+    }
+
+    /// Removes the discarded copies whose time has come. One with clones or users waits for them.
+    pub async fn empty_trash(&self) -> Result<(), Errno> {
+        let (local, now) = (&self.local, self.local.rados.now());
+        for (id, entry) in directory::trash(local).await? {
+            let is_due = entry.source == TRASHED_BY_MIRRORING && entry.deferment_end_time <= now;
+            if !is_due || pool::image(local, &id).await?.is_some() {
+                continue;
+            }
+            let strip = async |image: &Image<R>| Ok(image.remove_user_snaps(|_| true).await?);
+            let removed = match with(local, &id, Access::Operator, strip).await.map_err(Errno::from) {
+                Ok(()) | Err(Errno::ENOENT) => directory::trash_remove(local, &id, true, |_, _| ()).await,
+                failed => failed,
+            };
+            ignore(Errno::ENOTEMPTY, ignore(Errno::EBUSY, removed))?;
+        }
+        Ok(())
+    }
+
+    async fn wants_resync(&self, id: &str) -> Result<bool, Errno> {
+        let all = metadata::list(&self.local, &names::header(id)).await?;
+        let asks =
+            |text: &[u8]| serde_json::from_slice::<Value>(text).is_ok_and(|v| v["resync_requested"] == true);
+        Ok(all.iter().any(|(key, value)| key.starts_with(RESYNC) && asks(value)))
+    }
+
+    /// The local image, after what a crash has left of its making or its end is cleared away.
+    async fn local_image(&self, global: &str) -> Result<Option<(String, Mirror, Header)>, Error> {
+        let Some((id, mirror)) = pool::find(&self.local, global).await? else { return Ok(None) };
+        let trashed = directory::trash_entry(&self.local, &id).await;
+        if mirror.is(ImageState::Creating) || trashed.is_ok_and(|entry| entry.source == TRASHED_BY_MIRRORING)
+        {
+            return self.discard(&id, &mirror).await.map(|()| None);
+        }
+        let header = Header::load(&self.local, &id, true).await?;
+        Ok(Some((id, mirror, header)))
+    }
+
+    async fn original(&self, global: &str) -> Result<Option<Original>, Errno> {
+        let found = pool::find(&self.remote, global).await?;
+        let Some((id, mirror)) = found.filter(|(_, mirror)| !mirror.is(ImageState::Disabling)) else {
+            return Ok(None);
+        };
+        Ok(Some(Original { header: Header::load(&self.remote, &id, true).await?, id, mirror }))
+    }
+
+    /// Lets go of the snapshots at both sites that are older than the common one.
+    async fn tidy(
+        &self,
+        id: &str,
+        local: &[MirrorSnap],
+        original: &Original,
+        from: SnapId,
+    ) -> Result<(), Error> {
+        let is_spent = |snap: &MirrorSnap| snap.id < from && snap.fields.peers.contains(&self.peer);
+        for snap in original.header.mirror_snaps().into_iter().filter(is_spent) {
+            unlink(&self.remote, &original.id, snap.id, &self.peer).await?;
+        }
+        let Some(base) = history::base(local).filter(|base| !base.is_original() && base.id != local[0].id)
+        else {
+            return Ok(());
+        };
+        let prune = async |copy: &Image<R>| Ok(copy.remove_mirror_snaps(|snap| snap.id < base.id).await?);
+        with(&self.local, id, Access::Replayer, prune).await
+    }
+
+    /// Does the next step for an image: a copy's making, a transfer, or its removal. `tell` hears the objects
+    /// that are done, of all. `None` if another step may follow at once.
+    pub async fn replay(&self, global: &str, tell: &dyn Fn(u64, u64)) -> Result<Option<Report>, Error> {
+        let local = self.local_image(global).await?;
+        match &local {
+            Some((_, mirror, _)) if !mirror.is_by_snapshots() => return refuse(Errno::EOPNOTSUPP, JOURNALS),
+            Some((_, _, header)) if !header.has(feature::NON_PRIMARY) => {
+                return Ok(Some(Report::settled(Replay::Stopped, "local image is primary")));
+            }
+            Some((_, _, header)) if history::is_being_promoted(header) => {
+                return Ok(Some(Report::unsettled(Replay::Stopped, "local image is changing sides".into())));
+            }
+            _ => {}
+        }
+        let snaps = local.as_ref().map(|(.., header)| header.mirror_snaps()).unwrap_or_default();
+        let Some(original) = self.original(global).await? else {
+            // Only the site that a copy came from can take it back, and only while it has the same pool.
+            let is_theirs =
+                |snap: &MirrorSnap| !snap.is_demoted() && snap.fields.primary_uuid == self.remote_uuid;
+            let is_same_pool = pool::uuid(&self.remote.in_namespace("")).await? == self.remote_uuid;
+            if let Some((id, mirror, _)) = local.filter(|_| is_same_pool && snaps.iter().all(is_theirs)) {
+                self.discard(&id, &mirror).await?;
+            }
+            return Ok(Some(Report::settled(Replay::Unknown, "remote image does not exist")));
+        };
+        if !original.mirror.is_by_snapshots() {
+            return refuse(Errno::EOPNOTSUPP, JOURNALS);
+        }
+        let is_primary = !original.header.has(feature::NON_PRIMARY);
+        let not_primary = Report::settled(Replay::Unknown, "remote image is not primary");
+        match &local {
+            Some((id, mirror, _)) if is_primary && self.wants_resync(id).await? => {
+                return self.discard(id, mirror).await.map(|()| None);
+            }
+            None if !is_primary => return Ok(Some(not_primary)),
+            _ => {}
+        }
+        let names = Names { local: &self.local_uuid, remote: &self.remote_uuid, peer: &self.peer };
+        let remote_snaps = original.header.mirror_snaps();
+        let at = match history::position(&snaps, &remote_snaps, &names) {
+            Ok(at) => at,
+            Err(SplitBrain) if is_primary => return Ok(Some(Report::settled(Replay::Error, "split-brain"))),
+            Err(SplitBrain) => return Ok(Some(not_primary)),
+        };
+        if let (Some((id, ..)), Some(from)) = (&local, at.from) {
+            self.tidy(id, &snaps, &original, from.id).await?;
+        }
+        let Some(target) = at.next else {
+            let is_settled = remote_snaps.last().is_some_and(|last| last.fields.complete);
+            return Ok(Some(match at.from {
+                _ if !is_primary => Report { is_settled, ..not_primary },
+                None => Report::unsettled(Replay::Starting, "waiting for the next mirror snapshot".into()),
+                Some(from) => {
+                    let taken = original.header.snap(from.id)?.info.timestamp.sec;
+                    let times = json!({"local_snapshot_timestamp": taken, "remote_snapshot_timestamp": taken, "replay_state": "idle"});
+                    Report {
+                        state: Replay::Replaying,
+                        description: format!("replaying, {times}"),
+                        is_settled,
+                    }
+                }
+            }));
+        };
+        let id = match local {
+            Some((id, ..)) => id,
+            None => self.create(&original, target).await?,
+        };
+        let transfer = async |copy: &Image<R>| {
+            let (remote, remote_id, remote_uuid) = (&self.remote, &original.id, &self.remote_uuid);
+            let (from, peer) = (at.from, &self.peer);
+            Ok(Transfer { copy, remote, remote_id, global_id: global, remote_uuid, peer, from, target, tell }
+                .run()
+                .await?)
+        };
+        match with(&self.local, &id, Access::Replayer, transfer).await {
+            Ok(false) => self.discard(&id, &original.mirror).await?,
+            Ok(true) => {}
+            // A promotion has begun, or a snapshot went while it was read.
+            Err(Error { errno: Errno::EROFS | Errno::EAGAIN, .. }) => {
+                return Ok(Some(Report::unsettled(Replay::Starting, "the transfer was interrupted".into())));
+            }
+            Err(e) => return Err(e),
+        }
+        Ok(None)
+    }
+}

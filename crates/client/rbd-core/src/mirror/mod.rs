@@ -1,0 +1,22 @@
+//! Mirroring by snapshots, in librbd's stored format (`docs/design/mirroring.md`).
+//!
+//! [`pool`] has a pool's mode, peers and statuses, and [`site`] what the monitors keep. The methods
+//! `Image::mirror_*` enable, promote and demote an image. A [`Link`] brings a copy up to date.
+//!
+//! Not here: mirroring by the journal.
+
+mod history;
+mod image;
+mod link;
+pub mod pool;
+mod settings;
+pub mod site;
+mod transfer;
+
+pub use crate::refusal::Error;
+pub use history::MirrorSnap;
+pub use image::Info;
+pub use link::{Link, Report};
+pub use types::rbd::mirror::*;
+
+pub(crate) use history::is_being_promoted;

@@ -1,0 +1,264 @@
+//! Two clusters in memory that mirror an image, with daemons and operators who die at any step.
+
+use crate::sea::Sea;
+use dice::Dice;
+use rados_core::Pool;
+use rbd_core::mirror::{Direction, ImageMode, Link, PoolMode, Replay, Report, pool};
+use rbd_core::sync::within;
+use rbd_core::{Create, Image, Open, directory};
+use std::collections::BTreeMap;
+use std::task::Poll;
+use types::rbd::snap_ns;
+use types::{Errno, SnapId};
+
+const SIZE: u64 = 300_000;
+
+/// An image's bytes, those of its users' snapshots with their protection, and its metadata.
+type View = (Vec<u8>, BTreeMap<String, (Vec<u8>, u8)>, Vec<u8>);
+
+/// The sites, by their places.
+struct Sites([Sea; 2]);
+
+impl Sites {
+    fn new(seed: u64) -> Sites {
+        let sites = Sites([Sea::new(seed), Sea::new(seed + 1000)]);
+        for (at, other) in [(0, "1"), (1, "0")] {
+            sites.on(at, async |pool| {
+                pool::set_mode(&pool, PoolMode::Image).await.unwrap();
+                pool::add_peer(&pool, other, "client.peer", Direction::RxTx).await.unwrap();
+            });
+        }
+        sites
+    }
+    fn on<T>(&self, at: usize, work: impl AsyncFnOnce(Pool<Sea>) -> T) -> T {
+        self.0[at].run_beside(&self.0[1 - at], work(self.0[at].pool()))
+    }
+    /// `None` if the client died after so many changes at its site.
+    fn dying<T>(
+        &mut self,
+        at: usize,
+        writes: u32,
+        work: impl AsyncFnOnce(Pool<Sea>, Pool<Sea>) -> T,
+    ) -> Option<T> {
+        let (sea, remote) = (self.0[at].clone(), self.0[1 - at].pool());
+        let end = sea.writes().saturating_add(writes);
+        let death =
+            std::future::poll_fn(|_| if sea.writes() < end { Poll::Pending } else { Poll::Ready(()) });
+        let done = self.on(at, async |local| within(death, work(local, remote)).await);
+        self.0 = [0, 1].map(|at| self.0[at].after_a_crash());
+        done
+    }
+    fn image<T>(&self, at: usize, name: &str, work: impl AsyncFnOnce(&Image<Sea>) -> T) -> T {
+        self.on(at, async |pool| {
+            let image = Image::open(&pool, name, &Open::default()).await.unwrap();
+            let done = work(&image).await;
+            image.close().await.unwrap();
+            done
+        })
+    }
+    /// The daemon of a site, until it has nothing left to do or dies. Gives its reports.
+    fn replay(&mut self, at: usize, writes: u32) -> Option<Vec<Report>> {
+        self.dying(at, writes, async |local, remote| {
+            let link = Link::open(local, remote, &at.to_string()).await.unwrap();
+            let mut reports = Vec::new();
+            // A clone waits for its parent.
+            for _ in 0..2 {
+                let mut all = Vec::from_iter(pool::images(&link.local).await.unwrap().into_values());
+                all.extend(pool::images(&link.remote).await.unwrap().into_values());
+                reports.clear();
+                for global in all {
+                    reports.push(loop {
+                        match link.replay(&global, &|_, _| ()).await {
+                            Ok(None) => {}
+                            Ok(Some(report)) => break report,
+                            Err(e) => break Report::unsettled(Replay::Error, e.to_string()),
+                        }
+                    });
+                }
+            }
+            link.empty_trash().await.unwrap();
+            reports
+        })
+    }
+    fn settle(&mut self, at: usize) {
+        let reports = self.replay(at, u32::MAX).unwrap();
+        assert!(
+            reports.iter().all(|report| report.is_settled && report.state != Replay::Error),
+            "{reports:?}"
+        );
+    }
+    fn view(&self, at: usize) -> View {
+        self.0[at].trim();
+        self.image(at, "i", async |image| {
+            let mut snaps = BTreeMap::new();
+            for snap in image.header().snaps.values().filter(|snap| snap.info.namespace.kind == snap_ns::USER)
+            {
+                image.set_snap(snap.info.id).await.unwrap();
+                snaps.insert(
+                    snap.info.name.clone(),
+                    (image.read(0, 1 << 20).await.unwrap().to_vec(), snap.protection),
+                );
+            }
+            image.set_snap(SnapId::HEAD).await.unwrap();
+            (
+                image.read(0, 1 << 20).await.unwrap().to_vec(),
+                snaps,
+                image.metadata_get("k").await.unwrap_or_default().to_vec(),
+            )
+        })
+    }
+    /// Makes the image `i` at site 0: a plain one, or a clone.
+    fn create(&self, dice: &mut Dice) {
+        let (stripe_unit, stripe_count) = *dice.pick(&[(0, 0), (4096, 3)]);
+        let how = Create {
+            order: 14,
+            features: *dice.pick(&[1, 5, 61]),
+            stripe_unit,
+            stripe_count,
+            data_pool: None,
+        };
+        let name = *dice.pick(&["i", "parent"]);
+        self.on(0, async |pool| directory::create(&pool, name, SIZE, &how).await.unwrap());
+        self.image(0, name, async |image| {
+            image.write(20_000, vec![200; 200_000].into()).await.unwrap();
+            image.snap_create("first").await.unwrap();
+            image.mirror_enable(ImageMode::Snapshot).await.unwrap();
+            if name == "parent" {
+                image.clone_to("first", image.pool(), "i", &how, 2).await.unwrap();
+            }
+        });
+        self.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
+    }
+    /// Changes the image in every way.
+    fn change(&self, at: usize, dice: &mut Dice) {
+        self.image(at, "i", async |image| {
+            for _ in 0..dice.below(12) {
+                let (offset, name) = (dice.below(image.size()), format!("s{}", dice.below(4)));
+                let length = dice.below((image.size() - offset).min(50_000)) + 1;
+                let snap = image.header().user_snap(&name).map(|snap| snap.info.id);
+                // Some of these are refused, for a name that is taken or a snapshot that is protected.
+                let _ = match (dice.below(16), snap) {
+                    (0..6, _) => image.write(offset, vec![dice.roll() as u8; length as usize].into()).await,
+                    (6..8, _) => image.write_zeroes(offset, length).await,
+                    (8..10, _) => image.resize(dice.range(1, SIZE), true, |_, _| ()).await,
+                    (10, _) => image.metadata_set("k", name.as_bytes()).await,
+                    (11, _) if dice.one_in(3) => image.flatten(|_, _| ()).await,
+                    (_, Err(_)) => image.snap_create(&name).await,
+                    (11 | 12, Ok(id)) => image.snap_remove(id).await,
+                    (13, Ok(id)) => image.snap_rename(id, &format!("s{}", dice.below(4))).await,
+                    (14, _) => image.snap_rollback(&name, |_, _| ()).await,
+                    _ => image.snap_protect(&name).await.or(Ok::<(), Errno>(())),
+                };
+            }
+        });
+    }
+    fn promote(&mut self, at: usize, force: bool, dice: &mut Dice) {
+        let promote = async |pool: Pool<Sea>, _| {
+            let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
+            let promoted = image.mirror_promote(force).await;
+            image.close().await.unwrap();
+            promoted.map_err(|e| e.reason)
+        };
+        let promoted =
+            self.dying(at, dice.below(40) as u32, promote).or_else(|| self.dying(at, u32::MAX, promote));
+        assert!(matches!(promoted, Some(Ok(()) | Err(Some("the image is already primary")))), "{promoted:?}");
+    }
+}
+
+fn play(seed: u64) {
+    let (mut sites, mut dice, mut primary) = (Sites::new(seed), Dice::stream(seed, 1), 0);
+    sites.create(&mut dice);
+    while sites.replay(1, dice.range(3, 80) as u32).is_none() && !dice.one_in(4) {}
+    sites.settle(1);
+    for _ in 0..6 {
+        let (other, mut states) = (1 - primary, vec![sites.view(primary).0]);
+        for _ in 0..dice.range(1, 4) {
+            sites.change(primary, &mut dice);
+            sites.image(primary, "i", async |image| image.mirror_snapshot().await.unwrap());
+            states.push(sites.view(primary).0);
+            sites.replay(other, dice.below(50) as u32);
+        }
+        match dice.below(4) {
+            0 => {
+                sites.change(primary, &mut dice);
+                sites.image(primary, "i", async |image| {
+                    image.mirror_demote().await.unwrap();
+                    assert_eq!(image.write(0, "x".into()).await, Err(Errno::EROFS));
+                });
+                let early = sites.image(other, "i", async |image| image.mirror_promote(false).await);
+                assert_eq!(early.map_err(Errno::from), Err(Errno::EBUSY));
+                sites.settle(other);
+                sites.promote(other, false, &mut dice);
+                primary = other;
+            }
+            1 => {
+                sites.promote(other, true, &mut dice);
+                assert!(
+                    states.contains(&sites.view(other).0),
+                    "a forced promotion gives a state that the image had"
+                );
+                sites.image(primary, "i", async |image| image.mirror_demote().await.unwrap());
+                let before = sites.view(primary);
+                let reports = sites.replay(primary, u32::MAX).unwrap();
+                assert!(
+                    reports.iter().any(|report| report.description == "split-brain")
+                        && before == sites.view(primary)
+                );
+                sites.image(primary, "i", async |image| image.mirror_resync().await.unwrap());
+                sites.replay(primary, dice.below(50) as u32);
+                primary = other;
+            }
+            _ => {}
+        }
+        sites.settle(1 - primary);
+        assert!(sites.view(0) == sites.view(1));
+        assert_eq!(sites.image(1 - primary, "i", async |image| image.header().mirror_snaps().len()), 1);
+    }
+    sites.image(primary, "i", async |image| image.mirror_disable(false).await.unwrap());
+    sites.settle(1 - primary);
+    assert!(sites.on(1 - primary, async |pool| directory::id_of(&pool, "i").await).is_err());
+    let settings =
+        |at: usize| sites.0[at].objects().iter().filter(|name| name.starts_with("rbd_mirror_snap")).count();
+    assert!(settings(0) <= 1 && settings(1) <= 1, "only a parent's stay");
+}
+
+#[test]
+fn a_copy_follows_every_change_and_failover_wherever_its_daemon_dies() {
+    let seeds = std::env::var("LOLIGO_SEEDS").map_or(25, |count| count.parse().unwrap());
+    for seed in 0..seeds {
+        assert!(std::panic::catch_unwind(|| play(seed)).is_ok(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_removed_image_takes_its_copy_along_and_a_copy_is_not_removed_by_hand() {
+    let mut sites = Sites::new(1);
+    sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap());
+    sites.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
+    sites.settle(1);
+    let remove =
+        |sites: &Sites, at| sites.on(at, async |pool| directory::remove(&pool, "i", |_, _| ()).await);
+    assert_eq!([remove(&sites, 1), remove(&sites, 0)], [Err(Errno::EROFS), Ok(())]);
+    sites.settle(1);
+    assert!(sites.0.iter().flat_map(Sea::objects).all(|name| !name.contains('.')));
+}
+
+#[test]
+fn fast_diff_has_what_a_rollback_has_changed() {
+    let sites = Sites::new(1);
+    sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap());
+    sites.image(0, "i", async |image| {
+        for (name, bytes) in [("a", "old"), ("b", ""), ("c", "new")] {
+            image.write(0, bytes.into()).await.unwrap();
+            image.snap_create(name).await.unwrap();
+        }
+        image.snap_rollback("b", |_, _| ()).await.unwrap();
+        let mut changed = 0;
+        let count = |_| {
+            changed += 1;
+            Ok(())
+        };
+        image.diff(Some("c"), 0, SIZE, false, true, count).await.unwrap();
+        assert_eq!(changed, 1);
+    });
+}

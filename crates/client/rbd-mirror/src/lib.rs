@@ -1,0 +1,120 @@
+//! `loligo rbd-mirror`: the daemon that copies the peers' mirrored images to this site.
+//!
+//! Ring 4. It stores nothing of its own. Each pool has its own sessions and its own leader, so a lost peer
+//! or a blocklisting ends one pool's work only. What is done with an image is `rbd_core::mirror::Link`'s.
+
+mod leader;
+mod pool;
+
+use anyhow::Context;
+use monc::Service;
+use pool::{Board, Job};
+use rados::{Conf, Local, Pool, Rados};
+use rbd::mirror::{PoolMode, pool as records};
+use runtime::daemon::{Ask, Signals};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::{JoinHandle, spawn_local};
+use tokio::time::{sleep, timeout};
+use types::PoolId;
+
+/// For the pools' leaders to step down.
+const LEAVE: Duration = Duration::from_secs(3);
+
+/// The command line.
+#[derive(clap::Args)]
+pub struct Args {
+    /// The cluster's configuration file [default: $CEPH_CONF, or /etc/ceph/ceph.conf]
+    #[arg(short, long, value_name = "FILE")]
+    conf: Option<String>,
+    /// Its user, without `client.`
+    #[arg(long, default_value = "admin")]
+    id: String,
+    /// The user's keyring [default: as configured]
+    #[arg(short, long, value_name = "FILE")]
+    keyring: Option<String>,
+    /// Seconds between two looks for new mirror snapshots
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    interval: u64,
+}
+
+impl Args {
+    fn conf(&self) -> anyhow::Result<Conf> {
+        let conf = Conf::new(&format!("client.{}", self.id), "ceph")?;
+        conf.read_optional_file(self.conf.as_deref())?;
+        conf.read_env()?;
+        self.keyring.iter().try_for_each(|file| conf.set("keyring", file))?;
+        // `debug_rbd` would log each image that is opened.
+        for (name, value) in [("log_to_stderr", "true"), ("log_file", ""), ("debug_rbd", "0")] {
+            conf.set(name, value)?;
+        }
+        Ok(conf)
+    }
+}
+
+/// Tells the manager what stock's `rbd mirror pool status` asks it.
+async fn report(conf: Conf, id: String, instance: u64, board: Board, leaves: Rc<Notify>) {
+    let (mut metadata, daemon) = (runtime::host::metadata(), instance.to_string());
+    metadata.extend([("id".into(), id), ("instance_id".into(), daemon.clone())]);
+    let service = || Service {
+        service: "rbd-mirror".into(),
+        daemon: daemon.clone(),
+        metadata: metadata.clone(),
+        status: [("json".into(), json!(*board.borrow()).to_string())].into(),
+    };
+    loop {
+        if let Ok(teller) = conf.teller().await
+            && teller.report(service, &leaves).await
+        {
+            return;
+        }
+        sleep(Service::PERIOD).await;
+    }
+}
+
+async fn is_wanted(local: &Local, id: PoolId) -> bool {
+    let pool = Pool::new(local.clone(), id);
+    records::mode(&pool).await.is_ok_and(|mode| mode != PoolMode::Disabled)
+}
+
+/// Starts a task for each mirrored pool. Each ends by itself with its pool's mirroring.
+async fn follow_pools(local: &Local, job: &Job, tasks: &mut BTreeMap<PoolId, JoinHandle<()>>) {
+    loop {
+        tasks.retain(|_, task| !task.is_finished());
+        local.await_map(None).await;
+        let map = local.map();
+        for (id, _) in map.pools.iter().filter(|(_, pool)| !pool.is_erasure()) {
+            // A pool that is down must not hold up the others.
+            if !tasks.contains_key(id) && timeout(job.interval, is_wanted(local, *id)).await == Ok(true) {
+                tasks.insert(*id, spawn_local(pool::serve(job.clone(), *id)));
+            }
+        }
+        sleep(job.interval).await;
+    }
+}
+
+/// Runs until it is told to end. A kill spoils nothing.
+pub async fn run(args: Args) -> anyhow::Result<()> {
+    let (conf, mut signals) = (args.conf()?, Signals::new()?);
+    let _log = runtime::Log::start(&conf.config());
+    let local = Local::connect(&conf).await.context("cannot log in")?;
+    let limit =
+        conf.get("rbd_mirror_concurrent_image_syncs").and_then(|text| text.parse().ok()).unwrap_or(1usize);
+    let (stop, stopping) = tokio::sync::watch::channel(false);
+    let (board, leaves, mut tasks) = (Board::default(), Rc::new(Notify::new()), BTreeMap::new());
+    let reporter =
+        spawn_local(report(conf.clone(), args.id, local.global_id(), board.clone(), leaves.clone()));
+    let slots = Rc::new(Semaphore::new(limit.clamp(1, 1024)));
+    let job = Job { conf, interval: Duration::from_secs(args.interval), slots, board, stopping };
+    tokio::select! {
+        () = follow_pools(&local, &job, &mut tasks) => {}
+        () = async { while !matches!(signals.next().await, Ask::Stop) {} } => {}
+    }
+    stop.send_replace(true);
+    leaves.notify_one();
+    drop(timeout(LEAVE, futures_util::future::join_all(tasks.into_values().chain([reporter]))).await);
+    Ok(())
+}

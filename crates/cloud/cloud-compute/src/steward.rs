@@ -1,0 +1,148 @@
+//! What the steward asks of the cloud: its health, where its disks are, and a guest's standstill.
+
+use crate::{common, images};
+use cloud_api::Success;
+use cloud_api::compute::operator::{Frozen, Health, HealthCheck, Inventory, InventoryDisk, InventoryItem};
+use cloud_state::compute::{Server, ServersBy, VmState};
+use cloud_state::storage::{self, Location};
+use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Volume};
+use cloud_state::{Ctx, Halt, State, image};
+use host_state::{About, Power};
+use http_core::Fault;
+use levels::CloudLevel;
+use std::collections::BTreeSet;
+
+/// `GET /operator/health`. A host that is disabled is in the operator's hands.
+pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
+    let check = |code: &str, message: String| HealthCheck { code: code.to_owned(), message };
+    let (view, members) = (&ctx.here.members, &state.members.members);
+    let absent = members
+        .iter()
+        .filter(|m| !m.is_leaving && !view.in_quorum.contains(&m.name) && m.name != view.own.name);
+    let absent =
+        absent.map(|m| check("CLOUD_MEMBER_DOWN", format!("{} (cloud node at {}) is down", m.name, m.api)));
+    let hosts = state.compute.hosts.iter().filter(|host| host.enabled && host.facts.is_some());
+    let down = hosts.filter(|host| !host.is_up() || state.compute.fences.get(&host.name).is_some());
+    let down = down.map(|host| check("CLOUD_HOST_DOWN", format!("{} (compute host) is down", host.name)));
+    let backends = ctx.here.backends.iter().filter_map(|(name, health)| match health {
+        storage::Health::Down(why) if state.storage().backends.get(name)?.disabled.is_none() => {
+            Some(check("CLOUD_BACKEND_DOWN", format!("{name} (backend) is down: {why}")))
+        }
+        _ => None,
+    });
+    let nodes = state.members.shared_address().into_iter().chain(members.iter().map(|m| m.api));
+    Ok(Success::new(Health {
+        checks: absent.chain(down).chain(backends).collect(),
+        nodes: nodes.map(|address| address.to_string()).collect(),
+        certificate_ends: state.tls().and_then(|tls| Some(tls.certificate.as_ref()?.validity.not_after)),
+    }))
+}
+
+fn disk(device: &str, volume: Option<&str>, at: Location) -> InventoryDisk {
+    InventoryDisk {
+        device: device.to_owned(),
+        volume: volume.map(str::to_owned),
+        cluster: at.pool.account.cluster,
+        pool: at.pool.name,
+        image: at.image,
+        snapshots: Vec::new(),
+    }
+}
+
+fn item(
+    id: &str,
+    name: Option<&str>,
+    project: &str,
+    status: &str,
+    disks: Vec<InventoryDisk>,
+) -> InventoryItem {
+    let [id, name, project, status] = [id, name.unwrap_or_default(), project, status].map(str::to_owned);
+    InventoryItem { id, name, project, status, is_settled: true, can_freeze: false, tags: Vec::new(), disks }
+}
+
+fn can_freeze(s: &Server) -> bool {
+    s.power == Power::Running && s.hardware.profile.machine.guest_agent
+}
+
+/// `GET /operator/disks`.
+pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt> {
+    let server = |s: &Server| {
+        let disks = images(state, s).map(|(device, volume, at)| disk(device, volume, at)).collect();
+        InventoryItem {
+            is_settled: s.launched.is_some() && s.vm_state != VmState::Building && !s.is_going(),
+            can_freeze: can_freeze(s) && state.level() >= CloudLevel::V3,
+            tags: s.tags.clone(),
+            ..item(&s.id, Some(&s.name), &s.project, s.vm_state.word(), disks)
+        }
+    };
+    let volume = |v: &Volume| {
+        let snapshots = state
+            .volume
+            .snapshots
+            .by(SnapshotsBy::Volume(&v.id))
+            .filter(|s| s.status == CopyStatus::Available);
+        let snapshots = snapshots.map(|s| s.id.clone()).collect();
+        let disks = state
+            .volume
+            .location(&v.id)
+            .map(|at| InventoryDisk { snapshots, ..disk("disk", Some(&v.id), at) });
+        let is_unsettled = matches!(
+            v.status,
+            Status::Creating
+                | Status::Downloading
+                | Status::Deleting
+                | Status::Error
+                | Status::ErrorDeleting
+                | Status::ErrorManaging
+        );
+        InventoryItem {
+            is_settled: !is_unsettled,
+            ..item(&v.id, v.name.as_deref(), &v.project, v.status.word(), Vec::from_iter(disks))
+        }
+    };
+    let storage = state.storage();
+    let image = |i: &image::Image| {
+        // The image of a server that starts from a volume only lists snapshots.
+        let has_file = i.content.as_ref().is_none_or(|content| content.size > 0);
+        let disks = has_file.then(|| disk("disk", None, storage.images.pool.locate(&i.id)));
+        InventoryItem {
+            is_settled: matches!(i.status, image::Status::Active | image::Status::Deactivated),
+            ..item(&i.id, i.name.as_deref(), &i.owner, i.status.word(), Vec::from_iter(disks))
+        }
+    };
+    let pools = storage
+        .backends
+        .values()
+        .map(|backend| &backend.pool)
+        .chain([&storage.images.pool, &storage.disks.pool]);
+    let pools: BTreeSet<&String> =
+        pools.filter(|pool| pool.account.cluster.is_none()).map(|pool| &pool.name).collect();
+    Ok(Success::new(Inventory {
+        servers: state.compute.servers.by(ServersBy::All).map(server).collect(),
+        volumes: state.volume.volumes.iter().map(volume).collect(),
+        images: state.image.images.iter().map(image).collect(),
+        pools: pools.into_iter().cloned().collect(),
+    }))
+}
+
+fn ask_guest(ctx: &Ctx<'_>, state: &State, about: About) -> Result<Success<Frozen>, Halt> {
+    let s = common::find(ctx, state)?;
+    state.check_level(CloudLevel::V3, "freezing a guest")?;
+    if !can_freeze(s) {
+        return Err(
+            Fault::conflict("The server does not run, or its image lacks hw_qemu_guest_agent=yes.").into()
+        );
+    }
+    let count = common::ask(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
+    Ok(Success::new(Frozen { file_systems: count.as_u64().unwrap_or(0) }))
+}
+
+/// `POST /operator/servers/{server_id}/freeze`. The host thaws the guest after [`host_state::FREEZE_MAX`].
+pub fn freeze(ctx: &Ctx<'_>, state: &State) -> Result<Success<Frozen>, Halt> {
+    ask_guest(ctx, state, About::Freeze)
+}
+
+/// `POST /operator/servers/{server_id}/thaw`.
+pub fn thaw(ctx: &Ctx<'_>, state: &State) -> Result<Success<Frozen>, Halt> {
+    ask_guest(ctx, state, About::Thaw)
+}

@@ -1,0 +1,39 @@
+//! Users set up their own second factor.
+
+use crate::factors::{ENABLED, RULES, TOTP, credentials, fits, rules, totp_key};
+use crate::passwords::is_right;
+use crate::{user_credentials, users};
+use cloud_api::NoContent;
+use cloud_api::identity::logins::EnrollTotp;
+use cloud_state::identity::{UserCredential, micros};
+use cloud_state::{Ctx, Halt, Password, State};
+use http_core::Fault;
+use levels::CloudLevel;
+use serde_json::json;
+
+/// `PUT /v3/users/{user_id}/totp`: a user asks for a passcode at each login, by this secret alone. Rules that
+/// an administrator has set stay. All the user's tokens end.
+pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoContent, Halt> {
+    user_credentials::check_access(ctx, ctx.param("user_id"))?;
+    state.check_level(CloudLevel::V3, "logins with several factors")?;
+    let mut user = users::find(&state.identity, ctx.param("user_id"))?.clone();
+    if !is_right(ctx, &user.id, Some(&user), user.password.as_deref(), &Password::new(&body.password))? {
+        return Err(Fault::bad_request("The password is wrong.").into());
+    }
+    if !fits(ctx, &totp_key(&body.secret)?, &body.passcode) {
+        return Err(Fault::bad_request("The passcode is wrong. Is the device's clock right?").into());
+    }
+    for id in Vec::from_iter(credentials(state, &user.id).map(|credential| credential.id.clone())) {
+        state.identity.user_credentials.remove(&id);
+    }
+    let (id, credential_type) = (ctx.new_id(), TOTP.to_owned());
+    let credential =
+        UserCredential { id, user: user.id.clone(), project: None, credential_type, blob: body.secret };
+    user_credentials::add(ctx, state, credential)?;
+    if rules(&user).is_empty() {
+        user.options.extend([(ENABLED.into(), json!(true)), (RULES.into(), json!([["password", TOTP]]))]);
+    }
+    user.tokens_from = micros(ctx.now);
+    state.identity.users.put(user);
+    Ok(NoContent::EMPTY)
+}

@@ -1,0 +1,139 @@
+//! Logins with several factors, as in Keystone: TOTP, a user's rules, and receipts for a login that is half
+//! done.
+
+use crate::tokens::domain_json;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use cloud_state::identity::{Key, User, UserCredential, UserCredentialsBy, micros, time};
+use cloud_state::vault::mac;
+use cloud_state::{Ctx, State};
+use hmac::{Hmac, Mac};
+use http_core::time::zulu;
+use http_core::{Answer, Fault};
+use serde_json::{Value, json};
+use sha1::Sha1;
+use subtle::ConstantTimeEq;
+
+/// The method, and the type of its credentials.
+pub const TOTP: &str = "totp";
+/// The options of users.
+pub const ENABLED: &str = "multi_factor_auth_enabled";
+pub const RULES: &str = "multi_factor_auth_rules";
+const METHODS: [&str; 5] = ["password", TOTP, "token", "application_credential", "openid"];
+const RULES_MAX: usize = 16;
+const STEP_SECONDS: u32 = 30;
+const RECEIPT_HEADER: &str = "openstack-auth-receipt";
+const RECEIPT_LIFE_US: u64 = 300_000_000;
+
+/// The key in a credential's blob, as people copy it: in any case, with blanks or padding.
+pub fn totp_key(blob: &str) -> Result<Vec<u8>, Fault> {
+    let text = blob.replace(|c: char| c.is_whitespace() || c == '=', "").to_uppercase();
+    let key = data_encoding::BASE32_NOPAD.decode(text.as_bytes()).ok().filter(|key| key.len() >= 10);
+    key.ok_or_else(|| {
+        Fault::bad_request("The secret of a totp credential has 16 or more characters of base32.")
+    })
+}
+
+/// RFC 6238, with SHA-1 and six digits.
+fn passcode(key: &[u8], step: u64) -> String {
+    let mac = Hmac::<Sha1>::new_from_slice(key).expect("any length is a key");
+    let hash = mac.chain_update(step.to_be_bytes()).finalize().into_bytes();
+    let at = usize::from(hash[19] & 15);
+    let number = u32::from_be_bytes([hash[at] & 127, hash[at + 1], hash[at + 2], hash[at + 3]]);
+    format!("{:06}", number % 1_000_000)
+}
+
+/// True for the passcode of this step, or of the one before.
+pub fn fits(ctx: &Ctx<'_>, key: &[u8], given: &str) -> bool {
+    let (step, given) = (u64::from(ctx.now.sec / STEP_SECONDS), given.replace(' ', ""));
+    let is_given = |step| bool::from(passcode(key, step).as_bytes().ct_eq(given.as_bytes()));
+    is_given(step) | is_given(step.saturating_sub(1))
+}
+
+/// The user's authenticators.
+pub fn credentials<'s>(state: &'s State, user: &str) -> impl Iterator<Item = &'s UserCredential> + use<'s> {
+    let all = state.identity.user_credentials.by(UserCredentialsBy::User(user));
+    all.filter(|credential| credential.credential_type == TOTP)
+}
+
+/// Refuses a passcode that none of the user's credentials gives now.
+pub fn check_passcode(ctx: &Ctx<'_>, state: &State, user: &User, given: &str) -> Result<(), Fault> {
+    let mut keys = credentials(state, &user.id).filter_map(|credential| totp_key(&credential.blob).ok());
+    match ctx.here.logins.try_passcode(ctx.now, &user.id, keys.any(|key| fits(ctx, &key, given))) {
+        Some(true) => Ok(()),
+        Some(false) => Err(Fault::unauthorized()),
+        None => Err(Fault::new(401, "Too many passcodes were wrong. Try again in five minutes.")),
+    }
+}
+
+/// Reads the option [`RULES`]: lists of methods, each of which makes a login.
+pub fn parse_rules(value: &Value) -> Result<Vec<Vec<String>>, Fault> {
+    let is_rule = |rule: &Vec<String>| {
+        (1..=METHODS.len()).contains(&rule.len()) && rule.iter().all(|m| METHODS.contains(&m.as_str()))
+    };
+    let rules = serde_json::from_value::<Vec<Vec<String>>>(value.clone()).ok();
+    rules.filter(|rules| rules.len() <= RULES_MAX && rules.iter().all(is_rule)).ok_or_else(|| {
+        let methods = METHODS.join(", ");
+        Fault::bad_request(format!(
+            "Invalid input for field '{RULES}': up to {RULES_MAX} lists of {methods}."
+        ))
+    })
+}
+
+/// The rules that bind a user; none if any method will do.
+pub fn rules(user: &User) -> Vec<Vec<String>> {
+    let rules = user.options.get(RULES).filter(|_| user.has_option(ENABLED));
+    rules.and_then(|rules| parse_rules(rules).ok()).unwrap_or_default()
+}
+
+fn signature(key: &Key, content: &str) -> String {
+    URL_SAFE_NO_PAD.encode(mac(&key.secret, &[b"receipt", content.as_bytes()]))
+}
+
+/// The refusal of a login that fits no rule. Its receipt stands for these methods in the next one.
+pub fn receipt(ctx: &Ctx<'_>, state: &State, user: &User, methods: &[String]) -> Answer {
+    let (all, issued) = (&state.identity, micros(ctx.now));
+    let content = URL_SAFE_NO_PAD.encode(json!([user.id, methods, issued]).to_string());
+    // Each member has the oldest key.
+    let signature = all.keys.iter().next().map(|key| signature(key, &content)).unwrap_or_default();
+    let body = json!({
+        "receipt": {
+            "methods": methods, "issued_at": zulu(time(issued)), "expires_at": zulu(time(issued + RECEIPT_LIFE_US)),
+            "user": {"id": user.id, "name": user.name, "domain": domain_json(all, &user.domain)},
+        },
+        "required_auth_methods": rules(user),
+        "error": {"code": 401, "title": "Unauthorized", "message": "This user's login needs a second factor."},
+    });
+    Answer::json(401, &body).with(RECEIPT_HEADER, format!("{content}.{signature}"))
+}
+
+/// The user and the methods of the request's receipt, if it has one.
+pub fn received(ctx: &Ctx<'_>, state: &State) -> Result<Option<(String, Vec<String>)>, Fault> {
+    let open = |text: &str| {
+        let (content, given) = text.split_once('.')?;
+        state
+            .identity
+            .keys
+            .iter()
+            .find(|key| signature(key, content).as_bytes().ct_eq(given.as_bytes()).into())?;
+        let (user, methods, issued): (String, Vec<String>, u64) =
+            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
+        let holds = issued >= state.identity.active_user(&user)?.tokens_from;
+        (holds && micros(ctx.now) < issued + RECEIPT_LIFE_US).then_some((user, methods))
+    };
+    ctx.request.header(RECEIPT_HEADER).map(|text| open(text).ok_or_else(Fault::unauthorized)).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passcodes_are_those_of_rfc_6238() {
+        let key = totp_key("gezd gnbv gy3t qojq gezd gnbv gy3t qojq\n").unwrap();
+        for (seconds, wanted) in [(59, "287082"), (1_111_111_109, "081804"), (20_000_000_000, "353130")] {
+            assert_eq!(passcode(&key, seconds / 30), wanted);
+        }
+        assert!(totp_key("GEZDGNBV").is_err() && totp_key("0189018901890189").is_err());
+    }
+}

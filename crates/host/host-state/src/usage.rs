@@ -1,0 +1,106 @@
+//! A server's use of its processors, memory, disks and network over time. Its host keeps a ring of
+//! [`Sample`]s.
+
+use crate::diagnostics::{Counters, Figures};
+
+/// Between two samples.
+pub const INTERVAL_SECONDS: u64 = 30;
+/// The ring holds a week.
+pub const SPAN_SECONDS: u64 = 7 * 86_400;
+/// Of a reply.
+pub const POINTS_MAX: u64 = 180;
+
+/// The time, and then percent of the processors, bytes in memory, and bytes a second that were read, written,
+/// received and sent.
+pub type Point = [u64; 7];
+
+/// As a [`Point`], but with totals since the guest's start. That of the processors is their mean, in ns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sample([u64; 7]);
+
+impl Sample {
+    /// In the ring: each number in little endian.
+    pub const BYTES: usize = 56;
+
+    /// Nothing for a guest that does not run.
+    pub fn new(time: u64, counters: &Counters) -> Option<Sample> {
+        fn sum<'c>(all: impl IntoIterator<Item = &'c Figures>, name: &str) -> u64 {
+            all.into_iter().filter_map(|figures| figures.get(name)).fold(0, |sum, n| sum.wrapping_add(*n))
+        }
+        let Counters { cpus, memory, disks, interfaces } = counters;
+        let cpu = sum(cpus, "time").checked_div(cpus.len() as u64)?;
+        let memory = memory.get("rss").or(memory.get("current")).map_or(0, |kib| kib.saturating_mul(1024));
+        let [read, written] = ["rd.bytes", "wr.bytes"].map(|name| sum(disks.values(), name));
+        let [received, sent] = ["rx.bytes", "tx.bytes"].map(|name| sum(interfaces.values(), name));
+        Some(Sample([time, cpu, memory, read, written, received, sent]))
+    }
+
+    /// Its offset in the ring, and its bytes.
+    pub fn stored(self) -> (u64, Vec<u8>) {
+        let slot = self.0[0] % SPAN_SECONDS / INTERVAL_SECONDS;
+        (slot * Sample::BYTES as u64, self.0.iter().flat_map(|number| number.to_le_bytes()).collect())
+    }
+
+    /// Nothing if samples are missing in between, or the guest has started anew.
+    fn growth_since(self, before: Sample) -> Option<[u64; 7]> {
+        let mut growth = [0; 7];
+        for n in [0, 1, 3, 4, 5, 6] {
+            growth[n] = self.0[n].checked_sub(before.0[n])?;
+        }
+        growth[2] = self.0[2].saturating_mul(growth[0]);
+        (1..=3 * INTERVAL_SECONDS).contains(&growth[0]).then_some(growth)
+    }
+}
+
+/// The last `seconds` of a ring, in at most [`POINTS_MAX`] steps and a begun one.
+pub fn points(ring: &[u8], now: u64, seconds: u64) -> Vec<Point> {
+    let number = |bytes: &[u8], n: usize| u64::from_le_bytes(bytes.as_chunks().0[n]);
+    let samples =
+        ring.chunks_exact(Sample::BYTES).map(|bytes| Sample(std::array::from_fn(|n| number(bytes, n))));
+    let seconds = seconds.min(SPAN_SECONDS);
+    let mut samples =
+        Vec::from_iter(samples.filter(|sample| (now.saturating_sub(seconds)..=now).contains(&sample.0[0])));
+    samples.sort_by_key(|sample| sample.0[0]);
+    let grown = Vec::from_iter(
+        samples.windows(2).filter_map(|two| Some((two[1].0[0], two[1].growth_since(two[0])?))),
+    );
+    let step = seconds.div_ceil(POINTS_MAX).max(1);
+    let mean = |all: &[(u64, [u64; 7])]| {
+        let sum = |n: usize| all.iter().fold(0u64, |sum, (_, growth)| sum.saturating_add(growth[n]));
+        let mut point: Point = std::array::from_fn(|n| sum(n) / sum(0));
+        (point[0], point[1]) = (all[0].0, point[1] / 10_000_000);
+        point
+    };
+    grown.chunk_by(|a, b| a.0 / step == b.0 / step).map(mean).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ring(samples: impl IntoIterator<Item = (u64, u64)>) -> Vec<u8> {
+        let mut ring = vec![0; (SPAN_SECONDS / INTERVAL_SECONDS) as usize * Sample::BYTES];
+        for (time, running) in samples {
+            let (at, bytes) =
+                Sample([time, running * 500_000_000, 4096, running * 10, 0, 0, running]).stored();
+            ring[at as usize..][..Sample::BYTES].copy_from_slice(&bytes);
+        }
+        ring
+    }
+
+    #[test]
+    fn a_restart_and_a_gap_make_no_point() {
+        let ring = ring([(1000, 0), (1030, 30), (1060, 5), (1090, 35), (1300, 245)]);
+        assert_eq!(points(&ring, 1300, 600), [1030, 1090].map(|time| [time, 50, 4096, 10, 0, 0, 1]));
+    }
+
+    #[test]
+    fn a_ring_that_has_wrapped_gives_its_week_in_order() {
+        let end = 2 * SPAN_SECONDS + 999 * INTERVAL_SECONDS;
+        let all = points(&ring((0..=end).step_by(30).map(|time| (time, time))), end, u64::MAX);
+        assert!((POINTS_MAX..=POINTS_MAX + 1).contains(&(all.len() as u64)) && all.is_sorted());
+        assert!(
+            all.iter().all(|point| point[1..] == [50, 4096, 10, 0, 0, 1]) && all[0][0] > end - SPAN_SECONDS
+        );
+    }
+}

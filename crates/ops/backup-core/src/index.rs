@@ -1,0 +1,90 @@
+//! [`Index`]: which pack has each blob.
+
+use crate::Id;
+use crate::files::or_empty;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What a blob holds.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub enum BlobKind {
+    /// A part of a file.
+    Data,
+    /// A [`crate::Tree`].
+    Tree,
+}
+
+/// A blob within its pack.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Blob {
+    /// Of its content.
+    pub id: Id,
+    /// What it holds.
+    #[serde(rename = "type")]
+    pub kind: BlobKind,
+    /// Where it begins.
+    pub offset: u32,
+    /// Its sealed bytes.
+    pub length: u32,
+    /// Only a compressed one has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncompressed_length: Option<u32>,
+}
+
+/// A file of `data`.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Pack {
+    /// Of the file.
+    pub id: Id,
+    /// Ours have one.
+    #[serde(default, deserialize_with = "or_empty")]
+    pub blobs: Vec<Blob>,
+}
+
+/// A file of `index`.
+#[derive(Serialize, Deserialize, Clone, Debug, Default)]
+pub struct IndexFile {
+    /// Each was stored before this file.
+    #[serde(default, deserialize_with = "or_empty")]
+    pub packs: Vec<Pack>,
+}
+
+/// The content of all files of `index`.
+#[derive(Clone, Debug, Default)]
+pub struct Index {
+    packs: BTreeMap<Id, Vec<Blob>>,
+    /// Of several packs with one blob, the one with the lowest id.
+    places: BTreeMap<(BlobKind, Id), (Id, u32)>,
+}
+
+impl Index {
+    /// Takes a pack in.
+    pub fn add(&mut self, Pack { id, blobs }: Pack) {
+        let known = self.packs.entry(id).or_default();
+        known.reserve_exact(blobs.len());
+        if known.is_empty() {
+            for (n, blob) in (0..).zip(&blobs) {
+                let place = self.places.entry((blob.kind, blob.id)).or_insert((id, n));
+                *place = (*place).min((id, n));
+            }
+            known.extend(blobs);
+        }
+    }
+
+    /// A blob, and its pack.
+    pub fn find(&self, kind: BlobKind, id: Id) -> Option<(Id, Blob)> {
+        let (pack, n) = self.places.get(&(kind, id))?;
+        Some((*pack, self.packs[pack][*n as usize]))
+    }
+
+    /// True if it lists this pack.
+    pub fn has_pack(&self, id: Id) -> bool {
+        self.packs.contains_key(&id)
+    }
+
+    /// All packs.
+    pub fn packs(&self) -> impl Iterator<Item = Pack> {
+        self.packs.iter().map(|(id, blobs)| Pack { id: *id, blobs: blobs.clone() })
+    }
+}

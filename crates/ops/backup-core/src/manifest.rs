@@ -1,0 +1,109 @@
+//! [`Manifest`]: what the files of one of our backups are.
+
+use crate::Snapshot;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// What a backup is of.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// The monitors' and the cloud's records.
+    Records,
+    /// A server, with all its disks.
+    Server,
+    /// A volume.
+    Volume,
+    /// An image of the cloud.
+    Image,
+    /// An RBD image, named `POOL/IMAGE`.
+    Rbd,
+}
+
+impl Kind {
+    const NAMES: [(Kind, &str); 5] = [
+        (Kind::Records, "records"),
+        (Kind::Server, "server"),
+        (Kind::Volume, "volume"),
+        (Kind::Image, "image"),
+        (Kind::Rbd, "rbd"),
+    ];
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(Kind::NAMES[*self as usize].1)
+    }
+}
+
+/// The thing that a series of backups is of.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Item {
+    /// Its kind.
+    pub kind: Kind,
+    /// It stays when the thing is renamed.
+    pub id: String,
+}
+
+impl Item {
+    /// Its entry in [`Snapshot::paths`].
+    pub fn path(&self) -> String {
+        format!("/{}/{}", self.kind, self.id)
+    }
+
+    /// Of one of our backups.
+    pub fn of(snapshot: &Snapshot) -> Option<Item> {
+        snapshot.tag("schedule")?;
+        let (kind, id) = snapshot.paths.first()?.strip_prefix('/')?.split_once('/')?;
+        Some(Item { kind: Kind::NAMES.iter().find(|(_, name)| *name == kind)?.0, id: id.to_owned() })
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.kind, self.id)
+    }
+}
+
+/// A file that is the content of an RBD image.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Disk {
+    /// The pool, with `/NAMESPACE` if the image is in one.
+    pub pool: String,
+    /// The image's name.
+    pub image: String,
+    /// With the next two, it finds the state that the next backup differs from.
+    pub image_id: String,
+    /// The RBD snapshot that was read.
+    pub snapshot: String,
+    /// Its id.
+    pub snapshot_id: u64,
+    /// log2 of the objects' size.
+    pub order: u8,
+    /// `types::rbd::feature`.
+    pub features: u64,
+    /// The image's own.
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// The file [`Manifest::FILE`] of each backup.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Manifest {
+    /// [`Manifest::FORMAT`].
+    pub format: u32,
+    /// By the files' names.
+    pub disks: BTreeMap<String, Disk>,
+    /// What the cloud's API said of a server or a volume.
+    pub settings: Value,
+    /// Of records: all that their run was to save.
+    pub items: Vec<Item>,
+}
+
+impl Manifest {
+    /// Its name.
+    pub const FILE: &str = "manifest.json";
+    /// A later one is refused.
+    pub const FORMAT: u32 = 1;
+}

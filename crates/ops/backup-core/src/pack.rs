@@ -1,0 +1,103 @@
+//! Packs: sealed blobs, a sealed header that lists them, and that header's length.
+//!
+//! Each of ours has one blob. So no pack is ever partly unused, and pruning copies nothing.
+
+use crate::{Blob, BlobKind, Damage, Id, Key, Nonce, Pack};
+
+const ZSTD_LEVEL: i32 = 3;
+/// Bits of a header entry's first byte.
+const IS_TREE: u8 = 1;
+const IS_COMPRESSED: u8 = 2;
+
+pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
+    zstd::bulk::compress(bytes, ZSTD_LEVEL).expect("it has room for the worst case")
+}
+
+/// The pack for one blob with this id, and its file.
+pub fn build(key: &Key, nonces: [Nonce; 2], kind: BlobKind, id: Id, content: &[u8]) -> (Pack, Vec<u8>) {
+    let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("a blob is under 4 GiB");
+    let packed = Some(compress(content)).filter(|packed| packed.len() < content.len());
+    let uncompressed_length = packed.is_some().then(|| length(content));
+    let mut file = key.seal(nonces[0], packed.unwrap_or_else(|| content.to_vec()));
+    let blob = Blob { id, kind, offset: 0, length: length(&file), uncompressed_length };
+
+    let flag = |bit: u8, is_set: bool| if is_set { bit } else { 0 };
+    let mut entry =
+        vec![flag(IS_TREE, kind == BlobKind::Tree) | flag(IS_COMPRESSED, uncompressed_length.is_some())];
+    entry.extend([Some(blob.length), uncompressed_length].into_iter().flatten().flat_map(u32::to_le_bytes));
+    entry.extend(id.0);
+    let header = key.seal(nonces[1], entry);
+    file.reserve_exact(header.len() + 4);
+    file.extend_from_slice(&header);
+    file.extend(length(&header).to_le_bytes());
+    (Pack { id: Id::of(&file), blobs: vec![blob] }, file)
+}
+
+/// The content of a blob, out of its sealed bytes.
+pub fn open(key: &Key, blob: &Blob, sealed: &[u8]) -> Result<Vec<u8>, Damage> {
+    let mut content = key.open(sealed)?;
+    if let Some(length) = blob.uncompressed_length {
+        let plain = zstd::bulk::decompress(&content, length as usize);
+        content = plain.map_err(|e| Damage::Malformed(e.to_string()))?;
+    }
+    if Id::of(&content) == blob.id { Ok(content) } else { Err(Damage::Checksum) }
+}
+
+/// The blobs that a pack's file lists.
+pub fn read_header(key: &Key, file: &[u8]) -> Result<Vec<Blob>, Damage> {
+    fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+        bytes.split_off(..N)?.try_into().ok()
+    }
+    let malformed = || Damage::Malformed("its header does not fit".into());
+    let (rest, length) = file.split_last_chunk().ok_or_else(malformed)?;
+    let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize).ok_or_else(malformed)?;
+    let header = key.open(&rest[start..])?;
+    let (mut bytes, mut blobs, mut offset) = (&header[..], Vec::new(), 0u32);
+    while let Some([flags]) = take(&mut bytes) {
+        let mut entry = || {
+            let length = u32::from_le_bytes(take(&mut bytes)?);
+            let uncompressed_length =
+                if flags & IS_COMPRESSED != 0 { Some(u32::from_le_bytes(take(&mut bytes)?)) } else { None };
+            let kind = if flags & IS_TREE != 0 { BlobKind::Tree } else { BlobKind::Data };
+            let blob = Blob { id: Id(take(&mut bytes)?), kind, offset, length, uncompressed_length };
+            offset = offset.checked_add(length).filter(|end| *end as usize <= start && flags < 4)?;
+            Some(blob)
+        };
+        blobs.push(entry().ok_or_else(malformed)?);
+    }
+    Ok(blobs)
+}
+
+/// Checks all bytes of a pack's file, and gives its blobs.
+pub fn check(key: &Key, id: Id, file: &[u8]) -> Result<Vec<Blob>, Damage> {
+    if Id::of(file) != id {
+        return Err(Damage::Checksum);
+    }
+    let blobs = read_header(key, file)?;
+    for blob in &blobs {
+        open(key, blob, &file[blob.offset as usize..][..blob.length as usize])?;
+    }
+    Ok(blobs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_pack_reads_back_and_shows_any_flipped_bit(
+            content in prop_oneof![prop::collection::vec(any::<u8>(), 0..300), Just(vec![0; 5000])],
+            at: prop::sample::Index,
+        ) {
+            let key = Key::derive(b"key");
+            let (pack, mut file) = build(&key, [[1; 16], [2; 16]], BlobKind::Data, Id::of(&content), &content);
+            prop_assert!(file.len() < content.len().min(400) + 120);
+            prop_assert_eq!(&check(&key, pack.id, &file).unwrap(), &pack.blobs);
+            prop_assert_eq!(open(&key, &pack.blobs[0], &file[..pack.blobs[0].length as usize]).unwrap(), content);
+            *at.get_mut(&mut file) ^= 4;
+            prop_assert!(check(&key, pack.id, &file).is_err() && check(&key, Id::of(&file), &file).is_err());
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Backups of RBD images in a folder or an S3 bucket.
+//!
+//! Ring 3, around `backup-core`. A [`Repository`] lies in a [`Store`]. [`disks`] saves and restores images,
+//! and [`upkeep`] prunes and verifies. Not here: schedules, and what the cloud knows of a disk (`steward`).
+//!
+//! Invariant: a file is whole or absent, and is stored after all that it names: packs, then the index, then
+//! the snapshot. Removal goes the other way. So no crash harms a finished backup.
+
+pub mod disks;
+mod folder;
+mod lock;
+mod progress;
+mod repository;
+mod s3;
+mod store;
+#[cfg(test)]
+mod tests;
+pub mod upkeep;
+
+pub use progress::{Progress, size};
+pub use repository::{Backup, Files, Repository, new_password};
+pub use s3::S3Access;
+pub use store::Store;
+
+fn random<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    runtime::System::random(&mut bytes);
+    bytes
+}
+
+/// The time, in seconds since 1970.
+pub fn now() -> i64 {
+    runtime::System::now().sec.into()
+}
+
+fn timestamp(seconds: i64) -> jiff::Timestamp {
+    jiff::Timestamp::from_second(seconds).unwrap_or_default()
+}

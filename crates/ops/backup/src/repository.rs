@@ -1,0 +1,344 @@
+//! [`Repository`]: the files, blobs and backups in a store.
+
+use crate::lock::Held;
+use crate::{Store, now, random, timestamp};
+use anyhow::{Context, anyhow, bail, ensure};
+use backup_core::{
+    BlobKind, CHUNK_BYTES, Config, Damage, Id, Index, IndexFile, Item, Key, KeyFile, Manifest, Node, Pack,
+    Snapshot, Tree, decode_file, encode_file, pack,
+};
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use tokio::task::spawn_blocking;
+
+const CONFIG: &str = "config";
+const KEYS: &str = "keys";
+pub(crate) const DATA: &str = "data";
+pub(crate) const INDEX: &str = "index";
+pub(crate) const LOCKS: &str = "locks";
+pub(crate) const SNAPSHOTS: &str = "snapshots";
+
+/// Files or chunks that are on their way at a time. With their copies, that bounds the memory.
+pub(crate) const AT_ONCE: usize = 4;
+/// New packs get an index file after so many, so that an interrupted backup is not begun anew.
+const UNINDEXED_MAX: usize = 1024;
+/// Of any file. A store cannot make us read more.
+pub(crate) const WHOLE: std::ops::Range<u64> = 0..1 << 30;
+
+/// 256 random bits.
+pub fn new_password() -> String {
+    Id(random()).to_string()
+}
+
+/// One of our backups.
+#[derive(Clone, Debug)]
+pub struct Backup {
+    /// Of its snapshot file.
+    pub id: Id,
+    /// What it is of.
+    pub item: Item,
+    /// That file.
+    pub snapshot: Snapshot,
+}
+
+impl Backup {
+    /// The instant of its run.
+    pub fn time(&self) -> i64 {
+        self.snapshot.time.as_second()
+    }
+    /// The schedule that made it.
+    pub fn schedule(&self) -> &str {
+        self.snapshot.tag("schedule").unwrap_or_default()
+    }
+    /// The name that its item had.
+    pub fn name(&self) -> &str {
+        self.snapshot.tag("name").unwrap_or_default()
+    }
+}
+
+/// The content of a backup.
+#[derive(Clone, Debug, Default)]
+pub struct Files {
+    /// What they are.
+    pub manifest: Manifest,
+    /// All but the manifest, by name.
+    pub nodes: BTreeMap<String, Node>,
+}
+
+/// An open repository. Blobs are read and written within [`Repository::locked`].
+pub struct Repository {
+    pub(crate) store: Store,
+    pub(crate) key: Key,
+    id: Id,
+    pub(crate) held: Held,
+    pub(crate) index: RefCell<Index>,
+    /// The files that the index was read from, each with its damage if it has any.
+    pub(crate) index_files: RefCell<BTreeMap<Id, Option<Damage>>>,
+    unindexed: RefCell<Vec<Pack>>,
+    written: Cell<u64>,
+}
+
+pub(crate) fn path(folder: &str, id: Id) -> String {
+    if folder == DATA { format!("{DATA}/{:02x}/{id}", id.0[0]) } else { format!("{folder}/{id}") }
+}
+
+async fn list(store: &Store, folder: &str) -> anyhow::Result<BTreeMap<Id, u64>> {
+    Ok(store
+        .list(folder)
+        .await?
+        .into_iter()
+        .filter_map(|(name, size)| Some((name.parse().ok()?, size)))
+        .collect())
+}
+
+impl Repository {
+    /// Makes a repository unless the store has one, and opens it.
+    pub async fn open_or_create(store: Store, password: &str) -> anyhow::Result<Repository> {
+        if store.get(CONFIG, WHOLE).await?.is_none() {
+            // A new key would hide that these are damaged.
+            let is_empty = list(&store, SNAPSHOTS).await?.is_empty();
+            ensure!(is_empty, "{} has backups, but has lost its file {CONFIG}", store.url());
+            let master = Key::from_random(random());
+            let file =
+                serde_json::to_vec(&KeyFile::new(&master, password, timestamp(now()), random(), random()))?;
+            store.put(&path(KEYS, Id::of(&file)), file.into()).await?;
+            store.put(CONFIG, Config::new(Id(random())).encode(&master, random()).into()).await?;
+        }
+        Repository::open(store, password).await
+    }
+
+    /// Opens the repository of a store. It never makes one: a folder's file system may not be mounted.
+    pub async fn open(store: Store, password: &str) -> anyhow::Result<Repository> {
+        let url = store.url().to_owned();
+        let config = store.get(CONFIG, WHOLE).await?.with_context(|| format!("{url} has no repository"))?;
+        let mut failure = anyhow!("the key does not open {url}");
+        for id in list(&store, KEYS).await?.into_keys() {
+            let (file, password) =
+                (store.get(&path(KEYS, id), WHOLE).await?.unwrap_or_default(), password.to_owned());
+            if Id::of(&file) != id {
+                failure = anyhow!("{url}/{} is damaged", path(KEYS, id));
+                continue;
+            }
+            let opened =
+                spawn_blocking(move || serde_json::from_slice::<KeyFile>(&file)?.open(&password)).await?;
+            let Ok(key) = opened else { continue };
+            // An interrupted creation leaves a key that opens nothing.
+            let Ok(Config { version, id, .. }) = decode_file(&key, &config) else {
+                failure = anyhow!("{url}/{CONFIG} is damaged");
+                continue;
+            };
+            ensure!(
+                version == Config::VERSION,
+                "{url} has version {version}, and only {} is read",
+                Config::VERSION
+            );
+            let (held, index, index_files, unindexed, written) = Default::default();
+            return Ok(Repository { store, key, id, held, index, index_files, unindexed, written });
+        }
+        Err(failure)
+    }
+
+    /// It tells this repository from all others.
+    pub fn id(&self) -> Id {
+        self.id
+    }
+
+    /// The bytes of the packs that were stored since it was opened.
+    pub fn written(&self) -> u64 {
+        self.written.get()
+    }
+
+    pub(crate) async fn list(&self, folder: &str) -> anyhow::Result<BTreeMap<Id, u64>> {
+        list(&self.store, folder).await
+    }
+
+    pub(crate) async fn put_file(&self, folder: &str, value: &impl Serialize) -> anyhow::Result<Id> {
+        let file = encode_file(&self.key, random(), value);
+        let id = Id::of(&file);
+        self.store.put(&path(folder, id), file.into()).await.map(|()| id)
+    }
+
+    /// `None` if it is missing. The outer error is the store's, and says nothing of the file.
+    pub(crate) async fn get_file<T: DeserializeOwned>(
+        &self,
+        folder: &str,
+        id: Id,
+    ) -> anyhow::Result<Option<Result<T, Damage>>> {
+        Ok(self.store.get(&path(folder, id), WHOLE).await?.map(|file| decode_file(&self.key, &file)))
+    }
+
+    pub(crate) async fn remove_file(&self, folder: &str, id: Id) -> anyhow::Result<()> {
+        self.store.remove(&path(folder, id)).await
+    }
+
+    /// Reads all files of a folder, and leaves out those that have gone meanwhile.
+    async fn each_file<T: DeserializeOwned>(
+        &self,
+        folder: &str,
+        mut take: impl FnMut(Id, Result<T, Damage>),
+    ) -> anyhow::Result<()> {
+        let read = async |id| anyhow::Ok((id, self.get_file(folder, id).await?));
+        let mut files =
+            stream::iter(self.list(folder).await?.into_keys()).map(read).buffer_unordered(4 * AT_ONCE);
+        while let Some((id, file)) = files.try_next().await? {
+            file.into_iter().for_each(|file| take(id, file));
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn load_index(&self) -> anyhow::Result<()> {
+        let (mut index, mut files) = (Index::default(), BTreeMap::new());
+        let take = |id, file: Result<IndexFile, Damage>| {
+            files.insert(id, file.map(|file| file.packs.into_iter().for_each(|pack| index.add(pack))).err());
+        };
+        self.each_file(INDEX, take).await?;
+        self.index.replace(index);
+        self.index_files.replace(files);
+        self.unindexed.take();
+        Ok(())
+    }
+
+    /// All files of `snapshots`, also restic's own and damaged ones.
+    pub(crate) async fn snapshots(&self) -> anyhow::Result<BTreeMap<Id, Result<Snapshot, Damage>>> {
+        let mut all = BTreeMap::new();
+        self.each_file(SNAPSHOTS, |id, file| drop(all.insert(id, file))).await?;
+        Ok(all)
+    }
+
+    /// Our backups, oldest first.
+    pub async fn backups(&self) -> anyhow::Result<Vec<Backup>> {
+        let ours = |(id, file): (Id, Result<Snapshot, Damage>)| {
+            let snapshot = file.ok()?;
+            Some(Backup { id, item: Item::of(&snapshot)?, snapshot })
+        };
+        let mut all: Vec<Backup> = self.snapshots().await?.into_iter().filter_map(ours).collect();
+        all.sort_by(|a, b| (a.time(), &a.item).cmp(&(b.time(), &b.item)));
+        Ok(all)
+    }
+
+    /// The id of the one snapshot file that begins with these digits. It may be damaged.
+    pub async fn find(&self, digits: &str) -> anyhow::Result<Id> {
+        let mut all = self.list(SNAPSHOTS).await?.into_keys().filter(|id| id.to_string().starts_with(digits));
+        match (all.next(), all.next()) {
+            (Some(id), None) if digits.len() >= 4 => Ok(id),
+            (None, _) => bail!("{} has no backup {digits:?}", self.store.url()),
+            _ => bail!("{digits:?} is too short to name one backup"),
+        }
+    }
+
+    /// Removes a backup. Its data stays until the next pruning.
+    pub async fn forget(&self, id: Id) -> anyhow::Result<()> {
+        self.remove_file(SNAPSHOTS, id).await
+    }
+
+    pub(crate) fn has_blob(&self, kind: BlobKind, id: Id) -> bool {
+        self.index.borrow().find(kind, id).is_some()
+    }
+
+    /// Stores a blob, unless the repository has it.
+    pub(crate) async fn put_blob(&self, kind: BlobKind, content: Bytes) -> anyhow::Result<Id> {
+        let (key, bytes) = (self.key.clone(), content.clone());
+        let id = spawn_blocking(move || Id::of(&bytes)).await?;
+        if self.has_blob(kind, id) {
+            return Ok(id);
+        }
+        let (pack, file) =
+            spawn_blocking(move || pack::build(&key, [random(), random()], kind, id, &content)).await?;
+        self.written.set(self.written.get() + file.len() as u64);
+        self.store.put(&path(DATA, pack.id), file.into()).await?;
+        self.index.borrow_mut().add(pack.clone());
+        self.unindexed.borrow_mut().push(pack);
+        if self.unindexed.borrow().len().is_multiple_of(UNINDEXED_MAX) {
+            self.flush_index().await?;
+        }
+        Ok(id)
+    }
+
+    /// The packs stay unindexed until their file is stored, so a flush that fails or is dropped loses none.
+    async fn flush_index(&self) -> anyhow::Result<()> {
+        let packs = self.unindexed.borrow().clone();
+        if let Some(last) = packs.last().map(|pack| pack.id) {
+            self.check_lock()?;
+            self.put_file(INDEX, &IndexFile { packs }).await?;
+            let mut unindexed = self.unindexed.borrow_mut();
+            let stored = unindexed.iter().position(|pack| pack.id == last).map_or(0, |at| at + 1);
+            unindexed.drain(..stored);
+        }
+        Ok(())
+    }
+
+    /// The outer error is the store's, and says nothing of the blob.
+    pub(crate) async fn try_blob(&self, kind: BlobKind, id: Id) -> anyhow::Result<Result<Vec<u8>, String>> {
+        let Some((pack, blob)) = self.index.borrow().find(kind, id) else {
+            return Ok(Err(format!("the index lacks the blob {}", id.short())));
+        };
+        let (path, start) = (path(DATA, pack), u64::from(blob.offset));
+        let Some(sealed) = self.store.get(&path, start..start + u64::from(blob.length)).await? else {
+            return Ok(Err(format!("{path} is missing")));
+        };
+        let key = self.key.clone();
+        let content = spawn_blocking(move || pack::open(&key, &blob, &sealed)).await?;
+        Ok(content.map_err(|damage| format!("{path} is damaged: {damage}")))
+    }
+
+    pub(crate) async fn get_blob(&self, kind: BlobKind, id: Id) -> anyhow::Result<Vec<u8>> {
+        self.try_blob(kind, id)
+            .await?
+            .map_err(|why| anyhow!("{why}; `loligo backup verify` says what is hurt"))
+    }
+
+    /// Stores a file that fits into memory.
+    pub async fn put_bytes(&self, name: &str, time: i64, bytes: Bytes) -> anyhow::Result<Node> {
+        let mut content = Vec::new();
+        for chunk in bytes.chunks(CHUNK_BYTES as usize) {
+            content.push(self.put_blob(BlobKind::Data, bytes.slice_ref(chunk)).await?);
+        }
+        Ok(Node::file(name, timestamp(time), bytes.len() as u64, content))
+    }
+
+    /// A file's bytes, piece by piece.
+    pub fn read<'a>(
+        &'a self,
+        node: &'a Node,
+    ) -> impl futures_util::Stream<Item = anyhow::Result<Vec<u8>>> + 'a {
+        stream::iter(&node.content).map(|id| self.get_blob(BlobKind::Data, *id)).buffered(AT_ONCE)
+    }
+
+    /// The content of a backup.
+    pub async fn files(&self, backup: &Backup) -> anyhow::Result<Files> {
+        let tree: Tree = serde_json::from_slice(&self.get_blob(BlobKind::Tree, backup.snapshot.tree).await?)?;
+        let mut nodes: BTreeMap<_, _> =
+            tree.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
+        let file = nodes.remove(Manifest::FILE).context("the backup has no manifest")?;
+        let manifest: Manifest = serde_json::from_slice(&self.read(&file).try_concat().await?)?;
+        ensure!(manifest.format == Manifest::FORMAT, "a later release has made this backup");
+        Ok(Files { manifest, nodes })
+    }
+
+    /// Ends a backup whose files are stored. `origin` is the cluster's FSID.
+    pub async fn commit(
+        &self,
+        origin: &str,
+        item: &Item,
+        time: i64,
+        tags: &[(&str, &str)],
+        Files { manifest, mut nodes }: Files,
+    ) -> anyhow::Result<Backup> {
+        let bytes: u64 = nodes.values().map(|node| node.size).sum();
+        let manifest = serde_json::to_vec_pretty(&Manifest { format: Manifest::FORMAT, ..manifest })?;
+        nodes.insert(Manifest::FILE.into(), self.put_bytes(Manifest::FILE, time, manifest.into()).await?);
+        let mut tree = serde_json::to_vec(&Tree { nodes: nodes.into_values().collect() })?;
+        tree.push(b'\n');
+        let tree = self.put_blob(BlobKind::Tree, tree.into()).await?;
+        self.flush_index().await?;
+        let tags = tags.iter().map(|(key, value)| format!("{key}={value}")).chain([format!("bytes={bytes}")]);
+        let (paths, hostname) = (vec![item.path()], origin.to_owned());
+        let snapshot = Snapshot { time: timestamp(time), tree, paths, hostname, tags: tags.collect() };
+        self.check_lock()?;
+        Ok(Backup { id: self.put_file(SNAPSHOTS, &snapshot).await?, item: item.clone(), snapshot })
+    }
+}

@@ -1,0 +1,163 @@
+//! Crashes and damage, on a folder.
+
+use crate::repository::{DATA, INDEX, LOCKS, SNAPSHOTS, path};
+use crate::{Backup, Files, Repository, S3Access, Store, new_password};
+use backup_core::{BlobKind, Id, Item, Kind};
+use futures_util::TryStreamExt;
+use std::fs;
+
+struct Site {
+    folder: tempfile::TempDir,
+    password: String,
+}
+
+impl Site {
+    fn new() -> Site {
+        Site { folder: tempfile::tempdir().unwrap(), password: new_password() }
+    }
+
+    fn store(&self) -> Store {
+        Store::new(self.folder.path().to_str().unwrap(), &S3Access::default()).unwrap()
+    }
+
+    /// As after a crash, whose locks are stale.
+    async fn open(&self) -> Repository {
+        drop(fs::remove_dir_all(self.folder.path().join(LOCKS)));
+        Repository::open_or_create(self.store(), &self.password).await.unwrap()
+    }
+
+    fn flip(&self, folder: &str, id: Id) {
+        let file = self.folder.path().join(path(folder, id));
+        let mut bytes = fs::read(&file).unwrap();
+        bytes[20] ^= 1;
+        fs::write(file, bytes).unwrap();
+    }
+}
+
+/// Each file has its name as content.
+async fn save(repository: &Repository, names: &[&str]) -> anyhow::Result<Backup> {
+    repository
+        .locked(false, async {
+            let mut files = Files::default();
+            for name in names {
+                files
+                    .nodes
+                    .insert(name.to_string(), repository.put_bytes(name, 0, name.to_string().into()).await?);
+            }
+            let item = Item { kind: Kind::Rbd, id: names.concat() };
+            repository.commit("fsid", &item, 0, &[("schedule", "test")], files).await
+        })
+        .await
+}
+
+async fn assert_whole(repository: &Repository, backup: &Backup) {
+    let read = async {
+        let mut all = Vec::new();
+        for node in repository.files(backup).await?.nodes.values() {
+            all.extend(repository.read(node).try_concat().await?);
+        }
+        Ok(all)
+    };
+    assert_eq!(repository.locked(false, read).await.unwrap(), backup.item.id.as_bytes());
+}
+
+#[tokio::test]
+async fn a_crash_at_any_step_harms_no_finished_backup_and_leaks_nothing() {
+    for steps in 0.. {
+        let site = Site::new();
+        let repository = site.open().await;
+        let (old, kept) =
+            (save(&repository, &["a", "b"]).await.unwrap(), save(&repository, &["b", "c"]).await.unwrap());
+        repository.store.changes_left.set(steps);
+        let run = async {
+            save(&repository, &["a", "d"]).await?;
+            repository.forget(old.id).await?;
+            repository.prune().await
+        };
+        let has_ended = run.await.is_ok();
+
+        let repository = site.open().await;
+        let findings = repository.verify().await.unwrap();
+        assert!(findings.damage.is_empty() && findings.hurt.is_empty(), "{steps}: {findings:?}");
+        for backup in repository.backups().await.unwrap() {
+            assert_whole(&repository, &backup).await;
+            if backup.id != kept.id {
+                repository.forget(backup.id).await.unwrap();
+            }
+        }
+        repository.prune().await.unwrap();
+        assert_whole(&repository, &kept).await;
+        assert_eq!(repository.list(DATA).await.unwrap().len(), 4, "two files, the manifest and the tree");
+        if has_ended {
+            assert!(steps > 10);
+            break;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_crash_at_any_step_of_the_creation_can_be_repeated() {
+    for steps in 0..2 {
+        let (site, store) = (Site::new(), Site::store);
+        let crashing = store(&site);
+        crashing.changes_left.set(steps);
+        assert!(Repository::open_or_create(crashing, &site.password).await.is_err());
+        assert!(Repository::open(store(&site), &site.password).await.is_err());
+        save(&site.open().await, &["a"]).await.unwrap();
+        assert!(Repository::open_or_create(store(&site), &new_password()).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn damage_is_found_with_the_backups_that_it_hurts_and_the_next_backup_heals_them() {
+    let site = Site::new();
+    let repository = site.open().await;
+    let mut all = Vec::new();
+    for names in [["a", "b"], ["b", "c"], ["c", "d"]] {
+        all.push(save(&repository, &names).await.unwrap());
+    }
+    let (pack, _) = repository.index.borrow().find(BlobKind::Data, Id::of(b"b")).unwrap();
+    site.flip(DATA, pack);
+    let findings = repository.verify().await.unwrap();
+    assert!(findings.damage.len() == 1 && findings.damage[0].contains(&pack.to_string()), "{findings:?}");
+    assert!(findings.hurt.len() == 2 && !findings.hurt.contains_key(&all[2].id), "{findings:?}");
+    save(&repository, &["b"]).await.unwrap();
+    assert!(repository.verify().await.unwrap().hurt.is_empty());
+    assert_whole(&repository, &all[0]).await;
+
+    for id in repository.list(INDEX).await.unwrap().into_keys() {
+        site.flip(INDEX, id);
+    }
+    assert!(repository.prune().await.is_err());
+    let findings = repository.verify().await.unwrap();
+    assert!(!findings.damage.is_empty() && findings.hurt.is_empty(), "the packs give the index back");
+
+    site.flip(SNAPSHOTS, all[0].id);
+    assert!(repository.prune().await.is_err());
+    assert!(repository.verify().await.unwrap().hurt.into_keys().eq([all[0].id]));
+    assert_whole(&repository, &all[1]).await;
+}
+
+#[tokio::test]
+async fn pruning_waits_for_a_backup_that_uses_forgotten_data() {
+    let site = Site::new();
+    let (writer, pruner) = (site.open().await, site.open().await);
+    writer.forget(save(&writer, &["a"]).await.unwrap().id).await.unwrap();
+    let (has_begun, begun) = tokio::sync::oneshot::channel();
+    let backup = writer.locked(false, async {
+        let nodes = [("a".to_owned(), writer.put_bytes("a", 0, "a".into()).await?)].into();
+        has_begun.send(()).unwrap();
+        // The pruner has tried twice, and each try writes and removes a lock.
+        while pruner.store.changes_left.get() > u32::MAX - 4 {
+            tokio::task::yield_now().await;
+        }
+        let item = Item { kind: Kind::Rbd, id: "a".into() };
+        writer.commit("fsid", &item, 0, &[("schedule", "test")], Files { nodes, ..Files::default() }).await
+    });
+    let (backup, pruned) = tokio::join!(backup, async {
+        begun.await.unwrap();
+        pruner.prune().await
+    });
+    pruned.unwrap();
+    assert_whole(&writer, &backup.unwrap()).await;
+}

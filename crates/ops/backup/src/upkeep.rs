@@ -1,0 +1,200 @@
+//! Pruning and verifying. Each takes its own locks, so it is safe beside backups and restores.
+
+use crate::Progress;
+use crate::folder::UNFINISHED;
+use crate::repository::{AT_ONCE, DATA, INDEX, Repository, SNAPSHOTS, WHOLE, path};
+use anyhow::bail;
+use backup_core::prune::{self, Blobs};
+use backup_core::{BlobKind, Damage, Id, IndexFile, Item, Pack, Snapshot, Tree, pack};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::task::spawn_blocking;
+
+/// Blobs of one index file. restic keeps these below 8 MiB.
+const INDEX_BLOBS_MAX: usize = 30_000;
+
+/// What a verification has found.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// The backups that it looked at.
+    pub backups: usize,
+    /// The bytes that it read.
+    pub bytes: u64,
+    /// A sentence for each damaged or missing file.
+    pub damage: Vec<String>,
+    /// The backups that cannot be restored whole, each with what it is of.
+    pub hurt: BTreeMap<Id, String>,
+}
+
+fn describe(snapshot: &Snapshot) -> String {
+    let item = Item::of(snapshot).map_or_else(|| snapshot.paths.join(" "), |item| item.to_string());
+    format!("{} of {}", item.escape_debug(), snapshot.time)
+}
+
+impl Repository {
+    /// Adds all blobs below a tree. Gives the reason if a tree cannot be read.
+    async fn walk(&self, root: Id, blobs: &mut Blobs) -> anyhow::Result<Result<(), String>> {
+        let mut trees = vec![root];
+        while let Some(id) = trees.pop() {
+            if !blobs.insert((BlobKind::Tree, id)) {
+                continue;
+            }
+            let bytes = self.try_blob(BlobKind::Tree, id).await?;
+            let tree =
+                bytes.and_then(|bytes| serde_json::from_slice::<Tree>(&bytes).map_err(|e| e.to_string()));
+            let nodes = match tree {
+                Ok(tree) => tree.nodes,
+                Err(why) => return Ok(Err(why)),
+            };
+            for node in nodes {
+                blobs.extend(node.content.into_iter().map(|id| (BlobKind::Data, id)));
+                trees.extend(node.subtree);
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Replaces all index files.
+    async fn rewrite_index(&self, packs: Vec<Pack>) -> anyhow::Result<()> {
+        let mut packs = packs.into_iter().peekable();
+        while packs.peek().is_some() {
+            let (mut file, mut blobs) = (IndexFile::default(), 0);
+            while let Some(pack) = packs.next_if(|_| blobs < INDEX_BLOBS_MAX) {
+                blobs += pack.blobs.len();
+                file.packs.push(pack);
+            }
+            self.put_file(INDEX, &file).await?;
+        }
+        for id in self.index_files.take().into_keys() {
+            self.check_lock()?;
+            self.remove_file(INDEX, id).await?;
+        }
+        self.load_index().await
+    }
+
+    /// As [`Repository::prune`], but it does not wait for work that is under way.
+    pub async fn prune_unless_busy(&self) -> anyhow::Result<Option<u64>> {
+        if self.is_busy().await? { Ok(None) } else { self.prune().await.map(Some) }
+    }
+
+    /// Removes the data that no backup needs, and gives its bytes.
+    pub async fn prune(&self) -> anyhow::Result<u64> {
+        self.locked(true, async {
+            let mut used = Blobs::new();
+            for (id, snapshot) in self.snapshots().await? {
+                let walked = match snapshot {
+                    Ok(snapshot) => self.walk(snapshot.tree, &mut used).await?,
+                    Err(damage) => Err(damage.to_string()),
+                };
+                if let Err(why) = walked {
+                    bail!(
+                        "nothing is pruned, since backup {} cannot be read ({why}): verify the store",
+                        id.short()
+                    );
+                }
+            }
+            let stored = self.list(DATA).await?;
+            let prune::Plan { kept, removed } = prune::plan(&self.index.borrow(), &used, stored);
+            let is_scattered = self.index_files.borrow().len() > 8 + kept.len() / INDEX_BLOBS_MAX;
+            if is_scattered || kept.len() < self.index.borrow().packs().count() {
+                self.rewrite_index(kept).await?;
+            }
+            let progress = Progress::new("pruning", removed.len());
+            let remove = async |id: &Id| {
+                self.check_lock()?;
+                self.remove_file(DATA, *id).await.inspect(|()| progress.step())
+            };
+            stream::iter(removed.keys()).map(remove).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+            // Waiting processes write locks meanwhile, and those are small.
+            for (name, _) in self.store.list(UNFINISHED).await?.into_iter().filter(|(_, bytes)| *bytes > 1024)
+            {
+                self.store.remove(&format!("{UNFINISHED}/{name}")).await?;
+            }
+            Ok(removed.values().sum())
+        })
+        .await
+    }
+
+    /// Reads a pack whole. `None` if it is missing.
+    async fn check_pack(&self, id: Id) -> anyhow::Result<Option<Result<Pack, Damage>>> {
+        let Some(file) = self.store.get(&path(DATA, id), WHOLE).await? else { return Ok(None) };
+        let key = self.key.clone();
+        Ok(Some(spawn_blocking(move || pack::check(&key, id, &file)).await?.map(|blobs| Pack { id, blobs })))
+    }
+
+    /// Reads all packs of the index, and gives those that are damaged or missing.
+    async fn check_packs(&self, findings: &mut Findings) -> anyhow::Result<BTreeSet<Id>> {
+        let (stored, mut bad) = (self.list(DATA).await?, BTreeSet::new());
+        let ids: Vec<Id> = self.index.borrow().packs().map(|pack| pack.id).collect();
+        let progress = Progress::new("verifying", ids.len());
+        let check = async |id| anyhow::Ok((id, self.check_pack(id).await?));
+        let mut results = stream::iter(ids).map(check).buffer_unordered(AT_ONCE);
+        while let Some((id, result)) = results.try_next().await? {
+            progress.step();
+            findings.bytes += stored.get(&id).unwrap_or(&0);
+            let what = match result {
+                Some(Ok(_)) => continue,
+                Some(Err(damage)) => format!("damaged: {damage}"),
+                None => "missing".to_owned(),
+            };
+            findings.damage.push(format!("{} is {what}", path(DATA, id)));
+            bad.insert(id);
+        }
+        Ok(bad)
+    }
+
+    /// Takes bad packs out of the index, so that the next backups store their data again. Takes in the sound
+    /// ones that it has lost.
+    async fn repair_index(&self, bad: &BTreeSet<Id>) -> anyhow::Result<()> {
+        let mut packs: Vec<Pack> =
+            self.index.borrow().packs().filter(|pack| !bad.contains(&pack.id)).collect();
+        for id in self.list(DATA).await?.into_keys() {
+            if !self.index.borrow().has_pack(id) {
+                packs.extend(self.check_pack(id).await?.and_then(Result::ok));
+            }
+        }
+        self.rewrite_index(packs).await
+    }
+
+    async fn find_hurt(&self, findings: &mut Findings) -> anyhow::Result<()> {
+        // The snapshots come first: their blobs are in any later index.
+        let snapshots = self.snapshots().await?;
+        self.load_index().await?;
+        (findings.backups, findings.hurt) = (snapshots.len(), BTreeMap::new());
+        for (id, snapshot) in snapshots {
+            let Ok(snapshot) = snapshot else {
+                findings.hurt.insert(id, format!("the damaged file {}", path(SNAPSHOTS, id)));
+                continue;
+            };
+            let mut blobs = Blobs::new();
+            let is_readable = self.walk(snapshot.tree, &mut blobs).await?.is_ok();
+            if !is_readable || !blobs.iter().all(|(kind, id)| self.has_blob(*kind, *id)) {
+                findings.hurt.insert(id, describe(&snapshot));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads all that backups need, and mends the index if it finds damage.
+    pub async fn verify(&self) -> anyhow::Result<Findings> {
+        let mut findings = Findings::default();
+        let check = async {
+            for (id, damage) in self.index_files.borrow().iter() {
+                findings
+                    .damage
+                    .extend(damage.iter().map(|why| format!("{} is damaged: {why}", path(INDEX, *id))));
+            }
+            let bad = self.check_packs(&mut findings).await?;
+            self.find_hurt(&mut findings).await.map(|()| bad)
+        };
+        let bad = self.locked(false, check).await?;
+        if !findings.damage.is_empty() || !findings.hurt.is_empty() {
+            let mend = async {
+                self.repair_index(&bad).await?;
+                self.find_hurt(&mut findings).await
+            };
+            self.locked(true, mend).await?;
+        }
+        Ok(findings)
+    }
+}

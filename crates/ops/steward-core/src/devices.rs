@@ -1,0 +1,167 @@
+//! What `smartctl`'s JSON says of a disk, for ATA, NVMe and SCSI.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Stock's option that `ceph device monitoring` sets.
+pub const MONITORING: &str = "mgr/devicehealth/enable_monitoring";
+/// From this share of its rated writes on, a disk is worn.
+pub const WORN_PERCENT: u64 = 90;
+/// The days for which reports are kept.
+const SAMPLES_MAX: usize = 30;
+/// A report is kept whole only while it is the newest. That one has at most so many bytes.
+const REPORT_BYTES_MAX: usize = 48 << 10;
+/// A count that has risen is a fault for so many seconds.
+const RISE_SECONDS: i64 = 30 * 86_400;
+
+/// The digest of a disk's reports.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(default)]
+pub struct Device {
+    /// As on its label.
+    pub serial: String,
+    /// Of its rated writes; it may pass 100.
+    pub wear_percent: Option<u64>,
+    /// What is wrong with it.
+    pub faults: Vec<String>,
+    /// Each count of errors, with the time at which it last rose.
+    counts: BTreeMap<String, (u64, Option<i64>)>,
+}
+
+fn ata_attributes(report: &Value) -> impl Iterator<Item = &Value> {
+    report["ata_smart_attributes"]["table"].as_array().into_iter().flatten()
+}
+
+fn ata_raw(report: &Value, id: u64) -> Option<u64> {
+    // Some makers keep other numbers in the upper bytes.
+    ata_attributes(report).find(|row| row["id"] == id)?["raw"]["value"].as_u64().map(|raw| raw & 0xffff_ffff)
+}
+
+fn wear_percent(report: &Value) -> Option<u64> {
+    const LIFE_LEFT: [&str; 4] =
+        ["Wear_Leveling_Count", "Media_Wearout_Indicator", "SSD_Life_Left", "Percent_Lifetime_Remain"];
+    let pages = report["ata_device_statistics"]["pages"].as_array().into_iter().flatten();
+    let mut statistics =
+        pages.filter(|page| page["number"] == 7).filter_map(|page| page["table"].as_array()).flatten();
+    let left = ata_attributes(report).find(|row| LIFE_LEFT.iter().any(|name| row["name"] == *name));
+    (report["nvme_smart_health_information_log"]["percentage_used"].as_u64())
+        .or(report["scsi_percentage_used_endurance_indicator"].as_u64())
+        .or(statistics.find(|row| row["offset"] == 8).and_then(|row| row["value"].as_u64()))
+        .or(left.and_then(|row| 100u64.checked_sub(row["value"].as_u64()?)))
+}
+
+impl Device {
+    /// Its key in the monitors' store.
+    pub fn key(id: &str) -> String {
+        format!("device-health/{id}")
+    }
+
+    /// Takes a new report. Old disks have a few old errors, so those count only when they rise.
+    pub fn update(&mut self, report: &Value, now: i64) {
+        let (nvme, scsi) = (&report["nvme_smart_health_information_log"], &report["scsi_error_counter_log"]);
+        self.serial = format!(
+            "{:.64}",
+            report["serial_number"].as_str().unwrap_or_default().escape_debug().to_string()
+        );
+        self.wear_percent = wear_percent(report);
+        self.faults = Vec::from_iter(
+            (report["smart_status"]["passed"] == false).then(|| "it says that it fails".into()),
+        );
+        if let Some(bits) = nvme["critical_warning"].as_u64().filter(|bits| *bits != 0) {
+            self.faults.push(format!("critical warning {bits:#04x}"));
+        }
+        if let Some(count) = ata_raw(report, 197).max(ata_raw(report, 198)).filter(|count| *count > 0) {
+            self.faults.push(format!("{count} unreadable sectors"));
+        }
+        let uncorrected = ["read", "write"].map(|way| scsi[way]["total_uncorrected_errors"].as_u64());
+        let counts = [
+            ("reallocated sectors", ata_raw(report, 5).or(report["scsi_grown_defect_list"].as_u64())),
+            (
+                "uncorrected errors",
+                ata_raw(report, 187).or(uncorrected.into_iter().flatten().reduce(u64::saturating_add)),
+            ),
+            ("media errors", nvme["media_errors"].as_u64()),
+        ];
+        for (name, count) in counts.into_iter().filter_map(|(name, count)| Some((name, count?))) {
+            let (old, rose) = self.counts.entry(name.into()).or_insert((count, None));
+            *rose = (std::mem::replace(old, count) < count).then_some(now).or(*rose);
+            if rose.is_some_and(|time| now - time < RISE_SECONDS) {
+                self.faults.push(format!("{count} {name}, and rising"));
+            }
+        }
+    }
+}
+
+/// A disk's reports, by stock's names of samples: `20261229-120000`.
+#[derive(Serialize, Deserialize, Clone, Debug, Default)]
+pub struct History(pub BTreeMap<String, Value>);
+
+impl History {
+    /// Its key in the monitors' store.
+    pub fn key(id: &str) -> String {
+        format!("device-history/{id}")
+    }
+
+    /// Adds a report in place of that day's last one.
+    pub fn add(&mut self, report: &Value, now: i64) {
+        let short = |report: &Value| {
+            let mut device = Device::default();
+            device.update(report, now);
+            let counts: BTreeMap<_, _> =
+                device.counts.iter().map(|(name, (count, _))| (name, count)).collect();
+            serde_json::json!({"wear_percent": device.wear_percent, "faults": device.faults, "counts": counts})
+        };
+        let name = schedule::timestamp(now).strftime("%Y%m%d-%H%M%S").to_string();
+        self.0.retain(|old, _| old.get(..8) != name.get(..8));
+        self.0.values_mut().filter(|old| old.get("counts").is_none()).for_each(|old| *old = short(old));
+        let is_small = report.to_string().len() <= REPORT_BYTES_MAX;
+        self.0.insert(name, if is_small { report.clone() } else { short(report) });
+        while self.0.len() > SAMPLES_MAX {
+            self.0.pop_first();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn old_errors_are_no_fault_until_they_rise() {
+        let ata = |reallocated: u64, pending: u64| {
+            let row = |id, raw| json!({"id": id, "name": "", "value": 100, "raw": {"value": raw}});
+            let wear = json!({"id": 177, "name": "Wear_Leveling_Count", "value": 93});
+            json!({"smart_status": {"passed": true}, "ata_smart_attributes": {"table": [row(5, reallocated), row(197, pending), wear]}})
+        };
+        let mut device = Device::default();
+        let mut faults = |report: Value, day: i64| {
+            device.update(&report, day * 86_400);
+            assert_eq!(device.wear_percent, Some(7));
+            device.faults.join("; ")
+        };
+        assert_eq!(faults(ata(8, 0), 0), "");
+        assert_eq!(faults(ata(9, 2), 1), "2 unreadable sectors; 9 reallocated sectors, and rising");
+        assert_eq!(faults(ata(9, 0), 30), "9 reallocated sectors, and rising");
+        assert_eq!(faults(ata(9, 0), 31), "");
+    }
+
+    #[test]
+    fn nvme_and_scsi_tell_wear_and_failure_and_a_history_is_bounded() {
+        let log = json!({"critical_warning": 4, "percentage_used": 104, "media_errors": 0});
+        let nvme = json!({"smart_status": {"passed": false}, "nvme_smart_health_information_log": log});
+        let scsi = json!({"scsi_percentage_used_endurance_indicator": 3, "scsi_grown_defect_list": 1});
+        for (report, wear, faults) in
+            [(&nvme, Some(104), 2), (&scsi, Some(3), 0), (&json!({"error": "none"}), None, 0)]
+        {
+            let mut device = Device::default();
+            device.update(report, 0);
+            assert_eq!((device.wear_percent, device.faults.len()), (wear, faults));
+        }
+        let mut history = History::default();
+        (0..24 * 40).for_each(|hour| history.add(&nvme, hour * 3600));
+        assert_eq!((history.0.len(), &history.0["19700209-230000"]), (30, &nvme));
+        assert_eq!(history.0["19700208-230000"]["wear_percent"], 104);
+    }
+}

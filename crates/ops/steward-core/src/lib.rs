@@ -1,0 +1,32 @@
+//! What the steward decides: who leads, which work is due, and who is told what (`docs/design/steward.md`).
+//!
+//! Ring 2. The operator's [`Settings`] and the steward's [`State`] lie in the monitors' key store. One
+//! steward holds the [`Lease`], and each of its writes renews that. Not here: probes, jobs and mail
+//! (`steward`).
+
+#![forbid(unsafe_code)]
+
+pub mod alerts;
+mod described;
+pub mod devices;
+pub mod disk_orders;
+pub mod fs_schedules;
+pub mod keys;
+mod lease;
+mod runs;
+mod selector;
+mod settings;
+mod state;
+
+pub use described::{Described, Table};
+pub use lease::{Election, Lease};
+pub use runs::{Outcome, Runs};
+pub use selector::Selector;
+pub use settings::{
+    CloudLink, Damping, Entry, Gateway, Job, LOCAL_STORE, MANUAL, Schedule, Settings, StoreSettings, Target,
+    check_name,
+};
+pub use state::{Check, State};
+
+/// For a request that nobody would carry out.
+pub const NO_STEWARD: &str = "no steward runs: `loligo deploy apply` and `loligo up --steward` start one";

@@ -1,0 +1,144 @@
+//! [`Runs`]: the runs of one schedule.
+//!
+//! A run is stored as begun before it begins, and is never begun again. One that a steward finds begun, and
+//! does not have under way, is reported as interrupted.
+
+use crate::{Check, Job, Schedule};
+use schedule::{Cursor, Event, TimeZone, timestamp};
+use serde::{Deserialize, Serialize};
+
+/// A run is not overdue before it has had so many seconds.
+const GRACE: i64 = 600;
+
+/// The end of a run.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// All of it worked.
+    pub is_ok: bool,
+    /// What it did, or what went wrong.
+    pub summary: String,
+    /// The snapshots or backups that it made.
+    pub made: u64,
+    /// Those that it removed.
+    pub removed: u64,
+}
+
+impl Outcome {
+    /// Of a run that did nothing.
+    pub fn failure(why: impl Into<String>) -> Outcome {
+        Outcome { summary: why.into(), ..Outcome::default() }
+    }
+}
+
+/// Times are those of runs' instants.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Runs {
+    /// How far the calendar has come.
+    pub cursor: Cursor,
+    /// The run that is under way.
+    pub running: Option<i64>,
+    /// The request that the newest run answers.
+    pub request: Option<String>,
+    /// The last one that has ended.
+    pub last: Option<(i64, Outcome)>,
+    /// The first one.
+    pub first: Option<i64>,
+    /// The last one that removed something.
+    pub last_removal: Option<i64>,
+    /// Of all runs.
+    pub made: u64,
+    /// Of all runs.
+    pub removed: u64,
+    /// The instants that were left out before the last run, and why.
+    pub missed: Option<String>,
+}
+
+impl Runs {
+    /// Of a schedule that is new now.
+    pub fn new(now: i64) -> Runs {
+        let (running, request, last, first, last_removal, made, removed, missed) = Default::default();
+        Runs { cursor: Cursor(now), running, request, last, first, last_removal, made, removed, missed }
+    }
+
+    /// Begins a run if one is due or requested, and none is under way. Gives its instant.
+    pub fn begin(
+        &mut self,
+        schedule: &Schedule,
+        zone: &TimeZone,
+        now: i64,
+        request: Option<&str>,
+    ) -> Option<i64> {
+        if self.running.is_some() {
+            return None;
+        }
+        // An instant names a run's snapshots, so a requested run takes one of its own.
+        let last = self.last.as_ref().map(|(at, _)| *at);
+        let at = match self.cursor.advance(schedule.when, zone, now) {
+            Some(Event::Due { at, missed }) => {
+                self.missed =
+                    (missed > 0).then(|| format!("has left out {missed} runs before {}", timestamp(at)));
+                Some(at)
+            }
+            Some(Event::ClockWentBack { from }) => {
+                self.missed = Some(format!("has run at {}, and the clock went back", timestamp(from)));
+                None
+            }
+            None => None,
+        };
+        self.running = Some(at.or((request.is_some() && last != Some(now)).then_some(now))?);
+        self.request = request.map(str::to_owned);
+        self.running
+    }
+
+    /// Ends the run that is under way.
+    pub fn end(&mut self, outcome: Outcome) {
+        let Some(at) = self.running.take() else { return };
+        (self.made, self.removed) = (self.made + outcome.made, self.removed + outcome.removed);
+        self.first.get_or_insert(at);
+        self.last_removal = (outcome.removed > 0).then_some(at).or(self.last_removal);
+        self.last = Some((at, Outcome { summary: Check::warning("", &outcome.summary).message, ..outcome }));
+    }
+
+    /// What the operator must know.
+    pub fn checks(&self, name: &str, schedule: &Schedule, zone: &TimeZone, now: i64) -> Vec<Check> {
+        let code = if schedule.job == Job::Snapshot { "SNAPSHOT_FAILED" } else { "BACKUP_FAILED" };
+        let failed = self.last.as_ref().filter(|(_, outcome)| !outcome.is_ok);
+        let failed =
+            failed.map(|(at, outcome)| (code, format!("failed at {}: {}", timestamp(*at), outcome.summary)));
+        let is_late = |at: &i64| now > schedule.when.next_after(self.cursor.0, zone).max(at + GRACE);
+        let late = |at| format!("still runs for {}, and the next run is due", timestamp(at));
+        let overdue = self.running.filter(is_late).map(|at| ("SCHEDULE_OVERDUE", late(at)));
+        let missed = self.missed.clone().map(|text| ("SCHEDULE_MISSED", text));
+        let all = [failed, overdue, missed].into_iter().flatten();
+        all.map(|(code, text)| Check::warning(code, format!("{name} {text}"))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_long_run_is_overdue_and_the_runs_that_it_displaced_are_reported() {
+        let schedule = json!({"job": "verify", "when": "hourly", "store": "s"});
+        let (schedule, zone) = (serde_json::from_value::<Schedule>(schedule).unwrap(), TimeZone::UTC);
+        let mut runs = Runs::new(100);
+        let codes = |runs: &Runs, now| {
+            Vec::from_iter(runs.checks("n", &schedule, &zone, now).into_iter().map(|c| c.code))
+        };
+        assert_eq!(runs.begin(&schedule, &zone, 3599, None), None);
+        assert_eq!(runs.begin(&schedule, &zone, 3604, None), Some(3600));
+        assert_eq!(runs.begin(&schedule, &zone, 7300, Some("r")), None);
+        assert!(codes(&runs, 7200).is_empty() && codes(&runs, 7201) == ["SCHEDULE_OVERDUE"]);
+        runs.end(Outcome::failure("interrupted"));
+        assert_eq!(runs.begin(&schedule, &zone, 11_000, None), Some(10_800));
+        assert_eq!(codes(&runs, 11_000), ["BACKUP_FAILED", "SCHEDULE_MISSED"]);
+        runs.end(Outcome { is_ok: true, ..Outcome::default() });
+        assert_eq!(runs.begin(&schedule, &zone, 11_001, Some("r")), Some(11_001));
+        runs.end(Outcome { is_ok: true, ..Outcome::default() });
+        assert_eq!(runs.begin(&schedule, &zone, 11_001, Some("again")), None);
+        assert_eq!(runs.begin(&schedule, &zone, 14_400, None), Some(14_400));
+        assert!(codes(&runs, 14_400).is_empty());
+    }
+}

@@ -1,0 +1,305 @@
+//! [`Settings`]: what the operator wants of the steward. Each entry is one key of the monitors' store.
+
+use crate::fs_schedules::FsPath;
+use crate::{Selector, keys};
+use core::net::SocketAddr;
+use schedule::{Calendar, Retention, Span};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use url::Url;
+
+/// The schedule of the backups that a command makes.
+pub const MANUAL: &str = "manual";
+
+/// The URL of a store that each steward has in its own folder.
+pub const LOCAL_STORE: &str = "local";
+
+/// Names become parts of keys, files and snapshots' names.
+pub fn check_name(name: &str) -> Result<(), String> {
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    match is_plain && (1..=32).contains(&name.len()) && !name.starts_with('-') {
+        true => Ok(()),
+        false => Err(format!("{name:?} is no name: use up to 32 letters, digits, dashes and underscores")),
+    }
+}
+
+/// A kind of setting.
+pub trait Entry: Serialize + DeserializeOwned {
+    /// Its table in `cluster.toml`, and its folder of keys.
+    const TABLE: &str;
+
+    /// Refuses one that cannot work.
+    fn check(&self) -> Result<(), String> {
+        Ok(())
+    }
+    /// The key of the one with this name.
+    fn key(name: &str) -> String {
+        format!("{}{}/{name}", keys::PREFIX, Self::TABLE)
+    }
+}
+
+/// Who is told: by mail, or by a webhook.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(default, deny_unknown_fields)]
+pub struct Target {
+    /// The recipients.
+    pub mail: Vec<String>,
+    /// `smtps://HOST`, `smtp://HOST` with STARTTLS, or `smtp+plain://HOST`; each may have a port.
+    pub smtp: Option<String>,
+    /// The sender; by default the first recipient.
+    pub from: Option<String>,
+    /// The login at the mail server.
+    pub user: Option<String>,
+    /// Its password.
+    pub password: Option<String>,
+    /// It gets JSON by POST.
+    pub webhook: Option<String>,
+    /// The server's CA in PEM, in place of the system's.
+    pub ca: Option<String>,
+}
+
+impl Target {
+    /// Its server. An error does not repeat the URL, which may be a secret.
+    pub fn url(&self) -> Result<Url, String> {
+        let (text, schemes) = match (&self.smtp, &self.webhook) {
+            (Some(url), None) => (url, &["smtps", "smtp", "smtp+plain"][..]),
+            (None, Some(url)) => (url, &["https", "http"][..]),
+            _ => return Err("name either smtp or webhook".into()),
+        };
+        let url = Url::parse(text).ok().filter(|url| url.has_host() && schemes.contains(&url.scheme()));
+        let url =
+            url.ok_or_else(|| format!("its URL must begin with {}://HOST", schemes.join("://HOST or ")))?;
+        if url.username().is_empty() { Ok(url) } else { Err("give the login as user and password".into()) }
+    }
+}
+
+impl Entry for Target {
+    const TABLE: &str = "notify";
+
+    fn check(&self) -> Result<(), String> {
+        let url = self.url()?;
+        let is_address = |address: &&String| {
+            let is_plain =
+                !address.contains(|c: char| c.is_whitespace() || c.is_control() || "<>,;".contains(c));
+            is_plain
+                && address.split_once('@').is_some_and(|(user, host)| !user.is_empty() && !host.is_empty())
+        };
+        if let Some(bad) = self.mail.iter().chain(&self.from).find(|address| !is_address(address)) {
+            return Err(format!("{bad:?} is not one mail address"));
+        }
+        let refusal = match (self.smtp.is_some(), self.user.is_some()) {
+            (true, _) if self.mail.is_empty() => "mail needs a recipient",
+            (false, _) if !self.mail.is_empty() || self.from.is_some() => "mail needs smtp",
+            (_, has_user) if has_user != self.password.is_some() => "a login needs user and password",
+            (_, true) if ["smtp+plain", "http"].contains(&url.scheme()) => "a password is sent only by TLS",
+            _ => return Ok(()),
+        };
+        Err(refusal.into())
+    }
+}
+
+/// Where backups go.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(default, deny_unknown_fields)]
+pub struct StoreSettings {
+    /// An absolute path, `s3:https://HOST/BUCKET[/PREFIX]`, or [`LOCAL_STORE`].
+    pub url: String,
+    /// The repository's password.
+    pub key: String,
+    /// Of S3.
+    pub access_key: Option<String>,
+    /// Of S3.
+    pub secret_key: Option<String>,
+    /// Of S3.
+    pub region: Option<String>,
+    /// The S3 server's CA in PEM, in place of the system's.
+    pub ca: Option<String>,
+}
+
+impl Entry for StoreSettings {
+    const TABLE: &str = "stores";
+
+    fn check(&self) -> Result<(), String> {
+        let is_s3 = ["s3:https://", "s3:http://"].iter().any(|form| self.url.starts_with(form));
+        let of_s3 = [&self.access_key, &self.secret_key, &self.region, &self.ca].map(Option::is_some);
+        let refusal = match is_s3 {
+            false if !self.url.starts_with('/') && self.url != LOCAL_STORE => {
+                "its url is neither an absolute path nor s3:https://HOST/BUCKET"
+            }
+            false if of_s3.contains(&true) => "a folder takes no settings of S3",
+            true if of_s3[..2].contains(&false) => "S3 needs an access key and a secret key",
+            _ if self.key.is_empty() => "its key is empty",
+            _ => return Ok(()),
+        };
+        Err(refusal.into())
+    }
+}
+
+/// What a schedule does.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum Job {
+    /// Saves into a store, forgets what `keep` does not, and prunes.
+    Backup,
+    /// Takes snapshots in the cluster, and removes what `keep` does not.
+    Snapshot,
+    /// Reads all of a store.
+    Verify,
+    /// Removes the data that no backup needs.
+    Prune,
+}
+
+/// A job with its times.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(deny_unknown_fields)]
+pub struct Schedule {
+    /// What it does.
+    pub job: Job,
+    /// When it does that.
+    pub when: Calendar,
+    /// Such as `Europe/Berlin`; UTC by default.
+    pub timezone: Option<String>,
+    /// The store's name.
+    pub store: Option<String>,
+    /// What it works on.
+    #[serde(default)]
+    pub select: Vec<Selector>,
+    /// What stays.
+    #[serde(default)]
+    pub keep: Retention,
+}
+
+impl Entry for Schedule {
+    const TABLE: &str = "schedules";
+
+    fn check(&self) -> Result<(), String> {
+        let has = |test: fn(&Selector) -> bool| self.select.iter().any(test);
+        let refusal = match self.job {
+            Job::Snapshot if self.store.is_some() => "snapshots take no store",
+            Job::Snapshot if has(|s| *s == Selector::Records) => "records have no snapshots",
+            Job::Backup | Job::Verify | Job::Prune if self.store.is_none() => "its job needs a store",
+            Job::Backup if has(|s| matches!(s, Selector::Fs(..))) => "file systems have only snapshots",
+            Job::Backup | Job::Snapshot if self.select.is_empty() => "it selects nothing",
+            Job::Verify | Job::Prune if !self.select.is_empty() || self.keep != Retention::default() => {
+                "its job is for the whole store, and takes neither select nor keep"
+            }
+            _ => return Ok(()),
+        };
+        Err(refusal.into())
+    }
+}
+
+/// A server that must take connections.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(deny_unknown_fields)]
+pub struct Gateway {
+    /// Where.
+    pub address: SocketAddr,
+    /// It speaks TLS, and its certificates are watched.
+    pub tls: bool,
+}
+
+impl Entry for Gateway {
+    const TABLE: &str = "gateways";
+}
+
+/// The steward's login at the cloud.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(deny_unknown_fields)]
+pub struct CloudLink {
+    /// `HOST:PORT` of the shared address and of each node.
+    pub nodes: Vec<String>,
+    /// The fingerprint of its CA, if it has TLS.
+    pub ca: Option<String>,
+    /// An application credential's.
+    pub id: String,
+    /// The same.
+    pub secret: String,
+    /// It opens the cloud's records.
+    pub records_key: String,
+}
+
+impl CloudLink {
+    /// Of the only entry.
+    pub const NAME: &str = "link";
+}
+
+impl Entry for CloudLink {
+    const TABLE: &str = "cloud";
+}
+
+/// How long a change must last before it is told.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(default, deny_unknown_fields)]
+pub struct Damping {
+    /// A problem is told when it has lasted so long in all.
+    pub after: Span,
+    /// It is over when it has been gone for so long.
+    pub clear_after: Span,
+}
+
+impl Damping {
+    /// Of the only entry.
+    pub const NAME: &str = "all";
+}
+
+impl Default for Damping {
+    fn default() -> Damping {
+        Damping { after: Span::from_secs(60), clear_after: Span::from_secs(300) }
+    }
+}
+
+impl Entry for Damping {
+    const TABLE: &str = "damping";
+}
+
+/// All entries, each by its name.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each is named as its table")]
+pub struct Settings {
+    pub notify: BTreeMap<String, Target>,
+    pub stores: BTreeMap<String, StoreSettings>,
+    /// With those of `ceph fs snap-schedule`.
+    pub schedules: BTreeMap<String, Schedule>,
+    pub gateways: BTreeMap<String, Gateway>,
+    pub cloud: Option<CloudLink>,
+    pub damping: Damping,
+    /// The keys that cannot be used, each with the reason.
+    pub refused: BTreeMap<String, String>,
+}
+
+fn table<T: Entry>(
+    keys: &BTreeMap<String, String>,
+    refused: &mut BTreeMap<String, String>,
+) -> BTreeMap<String, T> {
+    let mut all = BTreeMap::new();
+    for (key, text) in keys {
+        let Some(name) = key.strip_prefix(&T::key("")) else { continue };
+        // serde's text may quote a secret.
+        let entry = serde_json::from_str::<T>(text).map_err(|_| "it is not a valid entry".to_owned());
+        match entry.and_then(|entry| entry.check().map(|()| entry)) {
+            Ok(entry) => drop(all.insert(name.to_owned(), entry)),
+            Err(why) => drop(refused.insert(key.clone(), why)),
+        }
+    }
+    all
+}
+
+impl Settings {
+    /// Out of the monitors' keys. A bad entry spoils no other.
+    pub fn read(keys: &BTreeMap<String, String>) -> Settings {
+        let mut refused = BTreeMap::new();
+        let mut schedules: BTreeMap<String, Schedule> = table(keys, &mut refused);
+        schedules.extend(table::<FsPath>(keys, &mut refused).values().flat_map(FsPath::schedules));
+        Settings {
+            notify: table(keys, &mut refused),
+            stores: table(keys, &mut refused),
+            schedules,
+            gateways: table(keys, &mut refused),
+            cloud: table(keys, &mut refused).remove(CloudLink::NAME),
+            damping: table(keys, &mut refused).remove(Damping::NAME).unwrap_or_default(),
+            refused,
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! `loligo backup check`: what the cloud's records and its pools disagree on.
+
+use crate::Cluster;
+use crate::cloud::{self, Disk, Inventory, Resource};
+use backup::disks::pool;
+use cloud_client::Api;
+use rados::Errno;
+use rbd::{LocalImage, Open, directory};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+/// An image without a record can be taken out of RBD's trash for so long.
+const TRASH_DELAY: Duration = Duration::from_secs(30 * 86_400);
+
+/// One disagreement. Each has ids, and then the image's pool and name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Finding {
+    Server(String, String),
+    Volume(String, String),
+    Image(String, String),
+    Snapshot(String, String),
+    Unrecorded(String, String),
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Finding::Server(id, at) => {
+                write!(f, "server {id} lacks its disk {at}; the mend sets it to ERROR")
+            }
+            Finding::Volume(id, at) => {
+                write!(f, "volume {id} lacks its image {at}; the mend sets it to error")
+            }
+            Finding::Image(id, at) => write!(f, "image {id} lacks its file {at}; the mend deactivates it"),
+            Finding::Snapshot(id, at) => {
+                write!(f, "snapshot {id} is not on {at}; the mend deletes its record")
+            }
+            Finding::Unrecorded(pool, image) => {
+                write!(f, "{pool}/{image} has no record; the mend moves it to the trash")
+            }
+        }
+    }
+}
+
+/// The id in the name of an image that the cloud has made. Others' images are not its business.
+fn owner_id(image: &str) -> Option<&str> {
+    let name = image.strip_prefix("volume-").unwrap_or(image);
+    let (id, rest) = name.split_at_checked(36)?;
+    let is_uuid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
+    (is_uuid && (rest.is_empty() || rest.starts_with("_disk"))).then_some(id)
+}
+
+async fn snapshot_names(cluster: &Cluster, disk: &Disk) -> anyhow::Result<BTreeSet<String>> {
+    let how = Open { read_only: true, ..Open::default() };
+    let image = LocalImage::open(&pool(&cluster.rados, &disk.pool).await?, &disk.image, &how).await?;
+    let names = image.header().snaps.values().map(|snap| snap.info.name.clone()).collect();
+    Ok(image.close().await.map(|()| names)?)
+}
+
+async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
+    let (inventory, mut images) = (Inventory::fetch(api).await?, BTreeMap::new());
+    for name in &inventory.pools {
+        images.insert(name, directory::list(&pool(&cluster.rados, name).await?).await?);
+    }
+    let is_there = |disk: &Disk| {
+        images.get(&disk.pool).map(|all| all.contains_key(&disk.image)).filter(|_| disk.cluster.is_none())
+    };
+    let place = |disk: &Disk| format!("{}/{}", disk.pool, disk.image);
+    let mut findings = BTreeSet::new();
+    let mut lacking = |all: &[Resource], mended: &str, finding: fn(String, String) -> Finding| {
+        for resource in all.iter().filter(|resource| resource.is_settled && resource.status != mended) {
+            let missing = resource.disks.iter().filter(|disk| is_there(disk) == Some(false));
+            findings.extend(missing.map(|disk| finding(resource.id.clone(), place(disk))));
+        }
+    };
+    lacking(&inventory.servers, "error", Finding::Server);
+    lacking(&inventory.volumes, "error", Finding::Volume);
+    lacking(&inventory.images, "deactivated", Finding::Image);
+    for disk in
+        inventory.volumes.iter().flat_map(|volume| &volume.disks).filter(|disk| !disk.snapshots.is_empty())
+    {
+        let names = match is_there(disk) {
+            Some(true) => snapshot_names(cluster, disk).await?,
+            Some(false) => BTreeSet::new(),
+            None => continue,
+        };
+        let missing = disk.snapshots.iter().filter(|id| !names.contains(&format!("snapshot-{id}")));
+        findings.extend(missing.map(|id| Finding::Snapshot(id.clone(), place(disk))));
+    }
+    let all = || inventory.servers.iter().chain(&inventory.volumes).chain(&inventory.images);
+    let named = all().flat_map(|resource| &resource.disks).filter_map(|disk| owner_id(&disk.image));
+    let known: BTreeSet<&str> = all().map(|resource| resource.id.as_str()).chain(named).collect();
+    for (pool, names) in &images {
+        let strays = names.keys().filter(|name| owner_id(name).is_some_and(|id| !known.contains(id)));
+        findings.extend(strays.map(|name| Finding::Unrecorded(pool.to_string(), name.clone())));
+    }
+    Ok(findings)
+}
+
+/// What two looks agree on. The cloud goes on working, so one look alone could catch a thing half made.
+pub async fn findings(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
+    Ok(&look(cluster, api).await? & &look(cluster, api).await?)
+}
+
+/// No mend destroys data.
+pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Result<()> {
+    let volumes = cloud::volumes(api);
+    let (method, path, body) = match finding {
+        Finding::Server(id, _) => (
+            "POST",
+            format!("/compute/v2.1/servers/{id}/action"),
+            json!({"os-resetState": {"state": "error"}}),
+        ),
+        Finding::Volume(id, _) => (
+            "POST",
+            format!("{volumes}/volumes/{id}/action"),
+            json!({"os-reset_status": {"status": "error"}}),
+        ),
+        Finding::Image(id, _) => ("POST", format!("/image/v2/images/{id}/actions/deactivate"), json!({})),
+        Finding::Snapshot(id, _) => ("DELETE", format!("{volumes}/snapshots/{id}"), json!({})),
+        Finding::Unrecorded(name, image) => {
+            let pool = pool(&cluster.rados, name).await?;
+            backup::disks::check_unused(&pool, image).await?;
+            return match directory::trash_move(&pool, image, TRASH_DELAY).await {
+                Err(Errno::ENOENT) => Ok(()),
+                moved => Ok(moved?),
+            };
+        }
+    };
+    api.ask(method, &path, body).await.map(drop)
+}

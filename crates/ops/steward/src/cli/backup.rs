@@ -1,0 +1,401 @@
+//! `loligo backup`.
+
+use super::{read_optional, read_text, table};
+use crate::jobs::records::CLOUD_FILE;
+use crate::jobs::{self, Run};
+use crate::restore::{Restorer, whole_cloud};
+use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
+use anyhow::{Context, bail, ensure};
+use backup::{Backup, Repository, size};
+use futures_util::TryStreamExt;
+use runtime::say;
+use serde_json::{Value, json};
+use std::io::{IsTerminal, Write, stdout};
+use std::path::PathBuf;
+use steward_core::{Entry, Job, LOCAL_STORE, MANUAL, Schedule, Selector, Settings, StoreSettings};
+
+/// The command line.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    store: StoreArgs,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(clap::Args)]
+#[command(next_help_heading = "Store")]
+struct StoreArgs {
+    /// A store that the cluster knows [default: its only one beside `local`]
+    #[arg(long, global = true, value_name = "NAME", conflicts_with = "url")]
+    store: Option<String>,
+    /// A store by its place: an absolute path, or s3:https://HOST/BUCKET[/PREFIX]
+    #[arg(long, global = true, requires = "key_file")]
+    url: Option<String>,
+    /// The file with that store's key; `store add` makes it if it is missing
+    #[arg(long, global = true, value_name = "FILE", requires = "url")]
+    key_file: Option<PathBuf>,
+    /// S3's access key
+    #[arg(long, global = true, requires = "url")]
+    access_key: Option<String>,
+    /// A file with S3's secret key
+    #[arg(long, global = true, value_name = "FILE", requires = "url")]
+    secret_key_file: Option<PathBuf>,
+    /// S3's region [default: us-east-1]
+    #[arg(long, global = true, requires = "url")]
+    region: Option<String>,
+    /// The S3 server's CA [default: the system's]
+    #[arg(long, global = true, value_name = "FILE", requires = "url")]
+    ca_file: Option<PathBuf>,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Add, list and remove the cluster's stores
+    #[command(subcommand)]
+    Store(StoreCommand),
+    /// Make backups now, from this machine; they stay until they are forgotten
+    Create {
+        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL or rbd:POOL/IMAGE
+        #[arg(required = true)]
+        select: Vec<Selector>,
+    },
+    /// List the backups, oldest first
+    List {
+        /// Only those whose item, name or schedule has this text
+        text: Option<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Restore a backup's disks
+    Restore(Restore),
+    /// Restore each disk of a cloud that the pools lack, and name the backup of its records
+    RestoreAll {
+        /// The backup of the records [default: the newest of a whole cloud]
+        backup: Option<String>,
+    },
+    /// Write a file of a backup to stdout, or list its files
+    Dump {
+        /// The backup's id, or `cloud` for the newest records of a whole cloud
+        backup: String,
+        /// The file
+        file: Option<String>,
+    },
+    /// List what the cloud's records and pools disagree on
+    Check {
+        /// Mend it; no data is destroyed
+        #[arg(long)]
+        mend: bool,
+    },
+    /// Read all data, and name the backups that damage hurts
+    Verify,
+    /// Remove backups; `prune` then frees their data
+    Forget {
+        /// Their ids
+        #[arg(required_unless_present = "of_cluster")]
+        backups: Vec<String>,
+        /// All of the cluster with this FSID
+        #[arg(long, value_name = "FSID")]
+        of_cluster: Option<String>,
+    },
+    /// Remove the data that no backup needs
+    Prune,
+}
+
+#[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("how").required(true))]
+struct Restore {
+    /// The backup's id
+    backup: String,
+    /// Overwrite the disks that it was made of; their server must be stopped
+    #[arg(long, group = "how")]
+    in_place: bool,
+    /// Make a new volume or server, in the project of this login
+    #[arg(long, group = "how", value_name = "OPENRC")]
+    new: Option<PathBuf>,
+    /// Make a new RBD image
+    #[arg(long, group = "how", value_name = "POOL/IMAGE")]
+    to: Option<String>,
+    /// For --to: one of a server's disks, such as vda
+    #[arg(long, requires = "to")]
+    disk: Option<String>,
+}
+
+#[derive(clap::Subcommand)]
+enum StoreCommand {
+    /// Add the store of --url, and make its repository if it has none
+    Add {
+        /// Its name
+        name: String,
+    },
+    /// List the stores
+    List,
+    /// Remove a store from the cluster's settings; its backups stay
+    Remove {
+        /// Its name
+        name: String,
+    },
+}
+
+impl StoreArgs {
+    fn given(&self) -> anyhow::Result<Option<StoreSettings>> {
+        let Some((url, key_file)) = self.url.clone().zip(self.key_file.as_ref()) else { return Ok(None) };
+        let (secret_key, ca) =
+            (read_optional(self.secret_key_file.as_deref())?, read_optional(self.ca_file.as_deref())?);
+        let (access_key, region) = (self.access_key.clone(), self.region.clone());
+        let settings = StoreSettings { url, key: read_text(key_file)?, access_key, secret_key, region, ca };
+        settings.check().map_err(|why| anyhow::anyhow!("the store: {why}"))?;
+        Ok(Some(settings))
+    }
+
+    fn chosen(&self, Settings { mut stores, .. }: Settings) -> anyhow::Result<StoreSettings> {
+        if let Some(name) = &self.store {
+            return stores.remove(name).with_context(|| format!("no store is named {name:?}"));
+        }
+        if stores.len() > 1 {
+            stores.remove(LOCAL_STORE);
+        }
+        match (stores.pop_first(), stores.is_empty()) {
+            (Some((_, store)), true) => Ok(store),
+            _ => bail!("name a store by --store, or by --url and --key-file"),
+        }
+    }
+
+    /// With `--url` it needs no cluster.
+    async fn settings(&self, cluster: &ClusterArgs) -> anyhow::Result<StoreSettings> {
+        match self.given()? {
+            Some(given) => Ok(given),
+            None => self.chosen(cluster.connect().await?.settings().await?.0),
+        }
+    }
+
+    async fn open(&self, cluster: &ClusterArgs) -> anyhow::Result<Repository> {
+        open(&self.settings(cluster).await?).await
+    }
+}
+
+pub(super) async fn open(settings: &StoreSettings) -> anyhow::Result<Repository> {
+    Repository::open(jobs::store(settings, PACKAGE_FOLDER.as_ref())?, &settings.key).await
+}
+
+/// Makes a store's repository unless it has one. The steward makes its local one itself.
+pub(super) async fn prepare(settings: &StoreSettings) -> anyhow::Result<()> {
+    if settings.url != LOCAL_STORE {
+        Repository::open_or_create(jobs::store(settings, PACKAGE_FOLDER.as_ref())?, &settings.key).await?;
+    }
+    Ok(())
+}
+
+async fn find(repository: &Repository, all: &[Backup], digits: &str) -> anyhow::Result<Backup> {
+    if digits == "cloud" {
+        return whole_cloud(all, None).cloned();
+    }
+    let id = repository.find(digits).await?;
+    all.iter()
+        .find(|backup| backup.id == id)
+        .cloned()
+        .context("that backup is damaged, or is not one of loligo's")
+}
+
+async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) -> anyhow::Result<()> {
+    let cluster = cluster.connect().await?;
+    let (settings, _) = cluster.settings().await?;
+    match command {
+        StoreCommand::Add { name } => {
+            steward_core::check_name(&name).map_err(anyhow::Error::msg)?;
+            if let Some(file) = args.key_file.as_ref().filter(|file| !file.exists()) {
+                runtime::write_secret(file, &format!("{}\n", backup::new_password()))?;
+                say::aside(&format!(
+                    "{} is a new key. Keep a copy elsewhere: no backup opens without it",
+                    file.display()
+                ));
+            }
+            let store = args.given()?.context("name its place by --url and --key-file")?;
+            prepare(&store).await?;
+            cluster.set(&name, &store).await
+        }
+        StoreCommand::List => {
+            table(["NAME", "URL"], settings.stores.into_iter().map(|(name, store)| [name, store.url]))
+        }
+        StoreCommand::Remove { name } => {
+            if let Some((user, _)) = settings.schedules.iter().find(|(_, s)| s.store.as_ref() == Some(&name))
+            {
+                bail!("the schedule {user} uses it");
+            }
+            cluster.remove::<StoreSettings>(&name).await
+        }
+    }
+}
+
+async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterArgs) -> anyhow::Result<()> {
+    let (cluster, when) = (cluster.connect().await?, "daily".parse()?);
+    let schedule = Schedule {
+        job: Job::Backup,
+        when,
+        timezone: None,
+        store: Some(MANUAL.into()),
+        select,
+        keep: Default::default(),
+    };
+    schedule.check().map_err(anyhow::Error::msg)?;
+    // Images need neither a cloud nor the right to the monitors' keys.
+    let is_plain =
+        schedule.select.iter().all(|selector| matches!(selector, Selector::Pool(_) | Selector::Rbd(..)));
+    let cloud = if is_plain { None } else { cluster.settings().await?.0.cloud };
+    let (stores, schedules) = ([(MANUAL.into(), store)].into(), [(MANUAL.into(), schedule)].into());
+    let settings = Settings { stores, schedules, cloud, ..Settings::default() };
+    let outcome = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() }
+        .carry_out(&cluster)
+        .await?;
+    ensure!(outcome.is_ok, "{}", outcome.summary);
+    Ok(say::line(&outcome.summary)?)
+}
+
+async fn list(repository: &Repository, text: Option<&str>, as_json: bool) -> anyhow::Result<()> {
+    let mut all = repository.backups().await?;
+    all.retain(|b| {
+        text.is_none_or(|text| {
+            [&b.item.to_string(), b.name(), b.schedule()].iter().any(|own| own.contains(text))
+        })
+    });
+    let bytes = |backup: &Backup| {
+        backup.snapshot.tag("bytes").and_then(|bytes| bytes.parse::<u64>().ok()).unwrap_or(0)
+    };
+    if as_json {
+        let describe = |b: &Backup| {
+            json!({"id": b.id, "time": b.snapshot.time, "cluster": b.snapshot.hostname, "schedule": b.schedule(),
+                "item": b.item.to_string(), "name": b.name(), "bytes": bytes(b)})
+        };
+        return Ok(say::line(&format!("{:#}", Value::from_iter(all.iter().map(describe))))?);
+    }
+    let row = |b: &Backup| {
+        [
+            b.id.short(),
+            b.snapshot.time.to_string(),
+            b.schedule().into(),
+            size(bytes(b)),
+            b.item.to_string(),
+            b.name().into(),
+        ]
+    };
+    table(["ID", "TIME", "SCHEDULE", "SIZE", "ITEM", "NAME"], all.iter().map(row))
+}
+
+pub(super) async fn dump(
+    repository: &Repository,
+    backup: &str,
+    file: Option<&str>,
+    to: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let all = repository.backups().await?;
+    let backup = find(repository, &all, backup).await?;
+    let work = async {
+        let files = repository.files(&backup).await?;
+        let Some(file) = file else {
+            return table(
+                ["FILE", "SIZE"],
+                files.nodes.into_values().map(|node| [node.name, size(node.size)]),
+            );
+        };
+        let node = files.nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
+        let (mut chunks, progress) =
+            (std::pin::pin!(repository.read(node)), backup::Progress::new(file, node.content.len()));
+        while let Some(chunk) = chunks.try_next().await? {
+            to.write_all(&chunk)?;
+            progress.step();
+        }
+        Ok(to.flush()?)
+    };
+    repository.reading(work).await
+}
+
+async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) -> anyhow::Result<()> {
+    let (backup, cluster) =
+        (find(repository, &repository.backups().await?, &args.backup).await?, cluster.connect().await?);
+    let restorer = Restorer { repository, cluster: &cluster };
+    let work = async {
+        match (&args.new, &args.to) {
+            (Some(openrc), _) => {
+                restorer.as_new(&backup, &cloud_client::Login::read(openrc)?.open().await?).await
+            }
+            (_, Some(to)) => restorer.as_image(&backup, args.disk.as_deref(), to).await,
+            _ => restorer.in_place(&backup).await,
+        }
+    };
+    repository.reading(work).await
+}
+
+/// Gives the backup of the records.
+pub(super) async fn restore_all(
+    repository: &Repository,
+    cluster: &ClusterArgs,
+    backup: Option<&str>,
+) -> anyhow::Result<Backup> {
+    let (all, cluster) = (repository.backups().await?, cluster.connect().await?);
+    let named = find(repository, &all, backup.unwrap_or("cloud")).await?;
+    let records = whole_cloud(&all, Some(&named))?;
+    repository.reading(Restorer { repository, cluster: &cluster }.all_disks(&all, records)).await?;
+    Ok(records.clone())
+}
+
+async fn check(cluster: &ClusterArgs, mends: bool) -> anyhow::Result<()> {
+    let cluster = cluster.connect().await?;
+    let (api, mut left) = (cloud::log_in(cluster.settings().await?.0.cloud.as_ref()).await?, 0);
+    for finding in check::findings(&cluster, &api).await? {
+        let mended = if mends { Some(check::mend(&cluster, &api, &finding).await) } else { None };
+        left += usize::from(!matches!(mended, Some(Ok(()))));
+        let end =
+            mended.map(|mended| mended.map_or_else(|e| format!(": FAILED: {e:#}"), |()| ": done".into()));
+        say::line(&format!("{finding}{}", end.unwrap_or_default()))?;
+    }
+    ensure!(left == 0, "records and pools disagree on {left} things");
+    Ok(say::line("records and pools agree")?)
+}
+
+async fn forget(repository: &Repository, backups: &[String], cluster: Option<&str>) -> anyhow::Result<()> {
+    let all = repository.backups().await?;
+    let mut ids =
+        Vec::from_iter(all.iter().filter(|b| Some(b.snapshot.hostname.as_str()) == cluster).map(|b| b.id));
+    for digits in backups {
+        ids.push(repository.find(digits).await?);
+    }
+    for id in &ids {
+        repository.forget(*id).await?;
+    }
+    Ok(say::line(&format!("{} backups are forgotten", ids.len()))?)
+}
+
+/// Runs the command.
+pub async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
+    let open = || store.open(&cluster);
+    match command {
+        Command::Store(command) => stores(command, &store, &cluster).await,
+        Command::Create { select } => create(select, store.settings(&cluster).await?, &cluster).await,
+        Command::List { text, json } => list(&open().await?, text.as_deref(), json).await,
+        Command::Restore(args) => restore(&open().await?, &cluster, args).await,
+        Command::RestoreAll { backup } => {
+            let id = restore_all(&open().await?, &cluster, backup.as_deref()).await?.id.short();
+            Ok(say::line(&format!(
+                "the disks are restored. `loligo backup dump {id} {CLOUD_FILE}` gives the records"
+            ))?)
+        }
+        Command::Dump { backup, file } => {
+            ensure!(file.is_none() || !stdout().is_terminal(), "send its bytes to a file or a pipe");
+            dump(&open().await?, &backup, file.as_deref(), &mut stdout()).await
+        }
+        Command::Check { mend } => check(&cluster, mend).await,
+        Command::Verify => {
+            let (outcome, lines) = jobs::verify(&open().await?).await?;
+            lines.iter().try_for_each(|line| say::line(line))?;
+            ensure!(outcome.is_ok, "{}", outcome.summary);
+            Ok(say::line(&outcome.summary)?)
+        }
+        Command::Forget { backups, of_cluster } => {
+            forget(&open().await?, &backups, of_cluster.as_deref()).await
+        }
+        Command::Prune => Ok(say::line(&format!("{} are freed", size(open().await?.prune().await?)))?),
+    }
+}

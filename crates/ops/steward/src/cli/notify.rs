@@ -1,0 +1,123 @@
+//! `loligo notify`.
+
+use super::{read_optional, table, warn_without_steward};
+use crate::courier::stamp;
+use crate::{ClusterArgs, deliver};
+use anyhow::ensure;
+use runtime::say;
+use schedule::Span;
+use std::path::PathBuf;
+use steward_core::alerts::{Message, Problem};
+use steward_core::{Damping, Target};
+
+/// The command line.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Add a target, or replace it
+    Add(Box<Add>),
+    /// List the targets
+    List,
+    /// Remove a target
+    Remove {
+        /// Its name
+        name: String,
+    },
+    /// Send a message from this machine to all targets, or to one
+    Test {
+        /// The target's name
+        name: Option<String>,
+    },
+    /// Set how long a change must last before it is told
+    Damping {
+        /// A problem is told when it has lasted so long in all
+        #[arg(long, default_value_t = Damping::default().after)]
+        after: Span,
+        /// It is over when it has been gone for so long
+        #[arg(long, default_value_t = Damping::default().clear_after)]
+        clear_after: Span,
+    },
+}
+
+#[derive(clap::Args)]
+struct Add {
+    /// Its name
+    name: String,
+    /// A recipient; may be repeated
+    #[arg(long, value_name = "ADDRESS", requires = "smtp")]
+    mail: Vec<String>,
+    /// The mail server: smtps://HOST (port 465), smtp://HOST (587, STARTTLS) or smtp+plain://HOST (25)
+    #[arg(long, value_name = "URL")]
+    smtp: Option<String>,
+    /// The sender [default: the first recipient]
+    #[arg(long, value_name = "ADDRESS")]
+    from: Option<String>,
+    /// A URL that gets JSON by POST
+    #[arg(long, value_name = "URL")]
+    webhook: Option<String>,
+    /// A file with that URL
+    #[arg(long, value_name = "FILE", conflicts_with = "webhook")]
+    webhook_file: Option<PathBuf>,
+    /// The login at the server
+    #[arg(long, requires = "password_file")]
+    user: Option<String>,
+    /// A file with its password
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// The server's CA [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+}
+
+/// Runs the command.
+pub async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
+    let cluster = cluster.connect().await?;
+    match command {
+        Command::Add(add) => {
+            let Add { name, mail, smtp, from, webhook, webhook_file, user, password_file, ca_file } = *add;
+            let (password, ca) =
+                (read_optional(password_file.as_deref())?, read_optional(ca_file.as_deref())?);
+            let webhook = webhook.or(read_optional(webhook_file.as_deref())?);
+            cluster.set(&name, &Target { mail, smtp, from, user, password, webhook, ca }).await?;
+            warn_without_steward(&cluster).await
+        }
+        Command::List => {
+            let row = |(name, target): (String, Target)| {
+                let server =
+                    target.url().map_or(String::new(), |url| url[..url::Position::BeforePath].to_owned());
+                [name, server, target.mail.join(" ")]
+            };
+            table(["NAME", "SERVER", "MAIL"], cluster.settings().await?.0.notify.into_iter().map(row))
+        }
+        Command::Remove { name } => cluster.remove::<Target>(&name).await,
+        Command::Test { name } => {
+            let (mut targets, mut failed) = (cluster.settings().await?.0.notify, 0);
+            targets.retain(|own, _| name.as_ref().is_none_or(|name| name == own));
+            ensure!(!targets.is_empty(), "there is no such target: see `loligo notify add`");
+            for (name, target) in targets {
+                let (text, (time, id)) = (format!("this is a test from {}", runtime::short_host()), stamp());
+                let problem =
+                    Problem { code: deliver::TEST.into(), subject: String::new(), is_error: false, text };
+                let message = Message { id, time, problems: vec![problem], resolved: Vec::new(), open: 0 };
+                let sent = deliver::send(target, cluster.fsid(), message).await;
+                failed += usize::from(sent.is_err());
+                say::line(&format!(
+                    "{name}: {}",
+                    sent.map_or_else(|e| format!("{e:#}"), |()| "sent".into())
+                ))?;
+            }
+            ensure!(failed == 0, "{failed} targets got no message");
+            warn_without_steward(&cluster).await
+        }
+        Command::Damping { after, clear_after } => {
+            cluster.set(Damping::NAME, &Damping { after, clear_after }).await
+        }
+    }
+}

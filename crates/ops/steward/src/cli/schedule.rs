@@ -1,0 +1,182 @@
+//! `loligo schedule`.
+
+use super::{table, warn_without_steward};
+use crate::jobs::backups::{own_backups, release};
+use crate::jobs::{self, Run};
+use crate::{Cluster, ClusterArgs};
+use anyhow::{Context, ensure};
+use backup::Backup;
+use runtime::say;
+use schedule::{Calendar, Retention, timestamp};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use steward_core::{Job, MANUAL, NO_STEWARD, Schedule, Selector, keys};
+
+const POLL: Duration = Duration::from_millis(250);
+
+/// The command line.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+fn job(text: &str) -> Result<Job, String> {
+    serde_json::from_value(text.into()).map_err(|e| e.to_string())
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Add a schedule, or replace it
+    Add {
+        /// Its name
+        name: String,
+        /// backup, snapshot, verify or prune
+        #[arg(value_parser = job)]
+        job: Job,
+        /// cloud, records, project:ID, tag:TAG, server:ID, volume:ID, pool:POOL, rbd:POOL/IMAGE or
+        /// fs:NAME:/PATH
+        select: Vec<Selector>,
+        /// hourly, "daily 02:30", "weekly sun 02:30", "monthly 1 02:30" or "every 15m"
+        #[arg(long)]
+        when: Calendar,
+        /// Such as Europe/Berlin [default: UTC]
+        #[arg(long)]
+        timezone: Option<String>,
+        /// The store of backups
+        #[arg(long)]
+        store: Option<String>,
+        /// Such as last=3,hourly=24,daily=7,weekly=4,monthly=12,yearly=2
+        #[arg(long, default_value = "all")]
+        keep: Retention,
+    },
+    /// List the schedules, with their last and next runs
+    List {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Remove a schedule; what it has made stays
+    Remove {
+        /// Its name
+        name: String,
+    },
+    /// Have the steward run a schedule now, and wait for the end
+    Run {
+        /// Its name
+        name: String,
+    },
+}
+
+async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
+    let (settings, state) = cluster.settings().await?;
+    if as_json {
+        return Ok(say::line(&format!(
+            "{:#}",
+            json!({"schedules": settings.schedules, "runs": state.runs})
+        ))?);
+    }
+    let row = |(name, schedule): (&String, &Schedule)| {
+        let (runs, zone) = (state.runs.get(name), jobs::zone(schedule).unwrap_or(schedule::TimeZone::UTC));
+        let next = match runs.and_then(|runs| runs.running) {
+            Some(_) => "running".to_owned(),
+            None => timestamp(schedule.when.next_after(backup::now(), &zone)).to_string(),
+        };
+        let last = runs.and_then(|runs| runs.last.as_ref());
+        let last = last.map(|(at, end)| {
+            format!("{} {}: {}", timestamp(*at), if end.is_ok { "ok" } else { "FAILED" }, end.summary)
+        });
+        let what = [json!(schedule.job).as_str().unwrap_or_default().to_owned()].into_iter();
+        let what = what
+            .chain(schedule.select.iter().map(Selector::to_string))
+            .chain(schedule.store.iter().map(|s| format!("({s})")));
+        let when = format!("{} {}", schedule.when, schedule.timezone.as_deref().unwrap_or("UTC"));
+        [
+            name.clone(),
+            Vec::from_iter(what).join(" "),
+            when,
+            schedule.keep.to_string(),
+            next,
+            last.unwrap_or_default(),
+        ]
+    };
+    table(["NAME", "JOB", "WHEN", "KEEP", "NEXT", "LAST"], settings.schedules.iter().map(row))
+}
+
+/// The disks keep snapshots for a next backup that will not come.
+async fn release_disks(cluster: &Cluster, run: &Run) -> anyhow::Result<()> {
+    let repository = run.repository().await?;
+    let work = async {
+        let own = own_backups(cluster, &repository, &run.name).await?;
+        let mut seen = BTreeSet::new();
+        for backup in own.iter().rev().filter(|backup: &&Backup| seen.insert(backup.item.clone())) {
+            release(&cluster.rados, &repository, backup, &BTreeSet::new()).await?;
+        }
+        Ok(())
+    };
+    repository.locked(false, work).await
+}
+
+async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
+    let (settings, _) = cluster.settings().await?;
+    cluster.remove::<Schedule>(&name).await?;
+    let has_disks = |s: &Schedule| s.job == Job::Backup && s.select != [Selector::Records];
+    if settings.schedules.get(&name).is_some_and(has_disks)
+        && let Err(e) =
+            release_disks(cluster, &Run { name, at: 0, settings, dir: crate::PACKAGE_FOLDER.into() }).await
+    {
+        say::aside(&format!("its disks keep their snapshots loligo-backup.*: {e:#}"));
+    }
+    Ok(())
+}
+
+async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    ensure!(cluster.has_steward().await?, NO_STEWARD);
+    ensure!(cluster.settings().await?.0.schedules.contains_key(name), "no schedule is named {name:?}");
+    let (key, request) = (format!("{}{name}", keys::RUN), crate::courier::stamp().1);
+    cluster.change(&[(key.clone(), Some(request.clone()))].into()).await?;
+    let (progress, mut has_begun) = (say::Progress::start(), false);
+    loop {
+        // Another request may have replaced this one, and stands for it.
+        let waits = cluster.keys(&key).await?.contains_key(&key);
+        let (settings, state) = cluster.settings().await?;
+        ensure!(settings.schedules.contains_key(name), "the schedule was removed");
+        match state.runs.get(name).filter(|_| !waits) {
+            Some(runs) if runs.running.is_none() || runs.request.is_none() => {
+                let (_, outcome) = runs.last.as_ref().context("it has not run")?;
+                ensure!(outcome.is_ok, "{}", outcome.summary);
+                return Ok(say::line(&outcome.summary)?);
+            }
+            Some(_) if !std::mem::replace(&mut has_begun, true) => {
+                progress.step("it runs; ending this command does not end it")
+            }
+            _ => {}
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Runs the command.
+pub async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
+    let cluster = cluster.connect().await?;
+    match command {
+        Command::Add { name, job, select, when, timezone, store, keep } => {
+            let (schedule, (settings, _)) =
+                (Schedule { job, when, timezone, store, select, keep }, cluster.settings().await?);
+            ensure!(name != MANUAL, "{MANUAL} names the backups of `loligo backup create`");
+            if let Some(store) = schedule.store.as_ref().filter(|store| !settings.stores.contains_key(*store))
+            {
+                anyhow::bail!("no store is named {store:?}: see `loligo backup store add`");
+            }
+            jobs::zone(&schedule)?;
+            cluster.set(&name, &schedule).await?;
+            warn_without_steward(&cluster).await
+        }
+        Command::List { json } => list(&cluster, json).await,
+        Command::Remove { name } => remove(&cluster, name).await,
+        Command::Run { name } => run_now(&cluster, &name).await,
+    }
+}

@@ -1,0 +1,109 @@
+//! `loligo steward`: the daemon, and what `deploy` does for it.
+
+use super::{backup, read_text};
+use crate::jobs::records::CLOUD_FILE;
+use crate::{ClusterArgs, daemon, jobs};
+use anyhow::Context;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use steward_core::{Described, Entry, Gateway, Settings, StoreSettings, keys};
+
+/// The command line.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Run a steward in the foreground; each monitor's host should have one
+    Run(daemon::Args),
+    /// Give the stewards a login at the cloud
+    JoinCloud {
+        /// The login of the cloud's administrator
+        #[arg(long, value_name = "FILE", default_value = "openrc")]
+        openrc: PathBuf,
+        /// A file with the output of `loligo cloud records-key`
+        #[arg(long, value_name = "FILE")]
+        records_key_file: PathBuf,
+    },
+    /// Warn when a gateway takes no connections, or its certificate ends
+    Watch {
+        /// Its name in messages
+        name: String,
+        /// Its address and port
+        address: SocketAddr,
+        /// It speaks TLS
+        #[arg(long)]
+        tls: bool,
+    },
+    /// End that
+    Unwatch {
+        /// Its name
+        name: String,
+    },
+    /// For `deploy`: set the entries in a file, in place of the last file's
+    #[command(hide = true)]
+    Configure { entries: PathBuf },
+    /// For `deploy`: restore a cloud's disks from a store of such a file, or only fetch its records
+    #[command(hide = true)]
+    Restore {
+        entries: PathBuf,
+        store: String,
+        backup: Option<String>,
+        #[arg(long)]
+        records: Option<PathBuf>,
+    },
+}
+
+fn read_entries(file: &Path) -> anyhow::Result<BTreeMap<String, String>> {
+    Ok(serde_json::from_slice(&std::fs::read(file)?)?)
+}
+
+async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> anyhow::Result<()> {
+    let (cluster, wanted) = (cluster.connect().await?, Settings::read(&entries));
+    let changes = Described::changes(&cluster.keys(keys::PREFIX).await?, entries);
+    wanted.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
+    for (name, store) in
+        wanted.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
+    {
+        backup::prepare(store).await.with_context(|| format!("[stores.{name}]"))?;
+    }
+    if changes.is_empty() { Ok(()) } else { cluster.change(&changes).await }
+}
+
+/// Runs the command.
+pub async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
+    match command {
+        Command::Run(args) => daemon::run(cluster, args).await,
+        Command::JoinCloud { openrc, records_key_file } => {
+            crate::join_cloud(&cluster.connect().await?, &openrc, &read_text(&records_key_file)?).await
+        }
+        Command::Watch { name, address, tls } => {
+            cluster.connect().await?.set(&name, &Gateway { address, tls }).await
+        }
+        Command::Unwatch { name } => cluster.connect().await?.remove::<Gateway>(&name).await,
+        Command::Configure { entries } => configure(&cluster, read_entries(&entries)?).await,
+        Command::Restore { entries, store, backup, records } => {
+            let store = Settings::read(&read_entries(&entries)?)
+                .stores
+                .remove(&store)
+                .context("there is no such store")?;
+            let (repository, backup) = (backup::open(&store).await?, backup.as_deref());
+            let Some(records) = records else {
+                return backup::restore_all(&repository, &cluster, backup).await.map(drop);
+            };
+            backup::dump(
+                &repository,
+                backup.unwrap_or("cloud"),
+                Some(CLOUD_FILE),
+                &mut std::fs::File::create(records)?,
+            )
+            .await
+        }
+    }
+}

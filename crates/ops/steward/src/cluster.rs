@@ -1,0 +1,163 @@
+//! [`Cluster`]: a session with the monitors, and the steward's keys there.
+
+use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
+use rados::{Conf, Errno, Local, Rados, monitors};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use steward_core::{Entry, Settings, State, keys};
+use tokio::time::timeout;
+
+/// Monitors that need longer have no quorum.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Keys with their new values; `None` removes one.
+pub type Changes = BTreeMap<String, Option<String>>;
+
+/// How a command finds its cluster.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Cluster")]
+pub struct ClusterArgs {
+    /// The cluster's configuration file [default: $CEPH_CONF, or /etc/ceph/ceph.conf]
+    #[arg(short, long, global = true, value_name = "FILE")]
+    conf: Option<String>,
+    /// The cluster's user
+    #[arg(
+        id = "ceph_name",
+        short = 'n',
+        long = "name",
+        global = true,
+        default_value = "client.admin",
+        value_name = "NAME"
+    )]
+    name: String,
+    /// The user's keyring [default: as configured]
+    #[arg(short, long, global = true, value_name = "FILE")]
+    keyring: Option<String>,
+    /// The monitors' addresses [default: as configured]
+    #[arg(short, long, global = true, value_name = "ADDRESSES")]
+    mon_host: Option<String>,
+}
+
+impl ClusterArgs {
+    /// As the administrator of the cluster with this configuration.
+    pub fn of(conf: &Path) -> ClusterArgs {
+        let conf = Some(conf.to_string_lossy().into_owned());
+        ClusterArgs { conf, name: "client.admin".into(), keyring: None, mon_host: None }
+    }
+
+    pub(crate) fn conf(&self) -> anyhow::Result<Conf> {
+        let conf = Conf::new(&self.name, "ceph")?;
+        conf.read_optional_file(self.conf.as_deref())?;
+        conf.read_env()?;
+        for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
+            value.iter().try_for_each(|value| conf.set(name, value))?;
+        }
+        // Else each image that is opened would be logged.
+        conf.set("debug_rbd", "0")?;
+        Ok(conf)
+    }
+
+    /// Logs in.
+    pub async fn connect(&self) -> anyhow::Result<Cluster> {
+        let conf = self.conf()?;
+        let rados = timeout(TIMEOUT, Local::connect(&conf)).await.context("the monitors do not answer")??;
+        Ok(Cluster { conf, rados })
+    }
+}
+
+/// A session with a cluster.
+#[derive(Clone)]
+pub struct Cluster {
+    pub(crate) conf: Conf,
+    pub(crate) rados: Local,
+}
+
+impl Cluster {
+    pub(crate) fn fsid(&self) -> String {
+        self.rados.map().fsid.to_string()
+    }
+
+    async fn send(&self, command: &Value, input: Bytes) -> anyhow::Result<monitors::CommandAnswer> {
+        let answer = timeout(TIMEOUT, monitors::command(&self.rados, &command.to_string(), input)).await;
+        answer.context("the monitors do not answer")
+    }
+
+    pub(crate) async fn command(&self, command: Value) -> anyhow::Result<Bytes> {
+        let answer = self.send(&command, Bytes::new()).await?;
+        ensure!(answer.code == 0, "ceph {}: {} ({})", command["prefix"], answer.text, answer.code);
+        Ok(answer.output)
+    }
+
+    pub(crate) async fn json(&self, mut command: Value) -> anyhow::Result<Value> {
+        command["format"] = "json".into();
+        Ok(serde_json::from_slice(&self.command(command).await?)?)
+    }
+
+    /// The keys that begin so, with their values.
+    pub(crate) async fn keys(&self, prefix: &str) -> anyhow::Result<BTreeMap<String, String>> {
+        Ok(serde_json::from_value(self.json(json!({"prefix": "config-key dump", "key": prefix})).await?)?)
+    }
+
+    /// Makes all changes at once, if `key` has the value `old`. False if it has another.
+    pub(crate) async fn swap(&self, key: &str, old: Option<&str>, changes: &Changes) -> anyhow::Result<bool> {
+        let mut command = json!({"prefix": "config-key swap", "key": key});
+        old.into_iter().for_each(|old| command["old"] = old.into());
+        match self.send(&command, to_json(changes).into()).await? {
+            answer if answer.code == Errno::ECANCELED.negated() => Ok(false),
+            answer if answer.code == 0 => Ok(true),
+            answer if answer.code == Errno::EINVAL.negated() => {
+                bail!("the steward needs monitors of loligo 0.4 or later")
+            }
+            answer => bail!("the monitors refuse the change: {} ({})", answer.text, answer.code),
+        }
+    }
+
+    /// Makes all changes at once.
+    pub(crate) async fn change(&self, changes: &Changes) -> anyhow::Result<()> {
+        // No such key is ever set.
+        self.swap(keys::PREFIX, None, changes).await.map(drop)
+    }
+
+    pub(crate) async fn settings(&self) -> anyhow::Result<(Settings, State)> {
+        let all = self.keys(keys::PREFIX).await?;
+        Ok((Settings::read(&all), read(&all, keys::STATE).unwrap_or_default()))
+    }
+
+    /// Checks an entry, and stores it in place of one with its name.
+    pub(crate) async fn set<T: Entry>(&self, name: &str, entry: &T) -> anyhow::Result<()> {
+        steward_core::check_name(name).and(entry.check()).map_err(anyhow::Error::msg)?;
+        self.change(&[(T::key(name), Some(to_json(entry)))].into()).await?;
+        self.log(&format!("{} is set", T::key(name))).await
+    }
+
+    pub(crate) async fn remove<T: Entry>(&self, name: &str) -> anyhow::Result<()> {
+        let key = T::key(name);
+        ensure!(self.keys(&key).await?.contains_key(&key), "[{}] has no entry {name:?}", T::TABLE);
+        self.change(&[(key.clone(), None)].into()).await?;
+        self.log(&format!("{key} is removed")).await
+    }
+
+    /// Adds a line to the cluster's log.
+    pub(crate) async fn log(&self, line: &str) -> anyhow::Result<()> {
+        self.command(json!({"prefix": "log", "logtext": [line]})).await.map(drop)
+    }
+
+    /// True once a steward has led.
+    pub async fn has_steward(&self) -> anyhow::Result<bool> {
+        Ok(!self.keys(keys::LEASE).await?.is_empty())
+    }
+}
+
+/// The monitors show a value with a control character as a blob, and JSON leaves some of those as they are.
+pub(crate) fn to_json(value: &impl serde::Serialize) -> String {
+    let escape = |c: char| if c.is_control() { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
+    let text = json!(value).to_string();
+    if text.contains(char::is_control) { text.chars().map(escape).collect() } else { text }
+}
+
+pub(crate) fn read<T: serde::de::DeserializeOwned>(keys: &BTreeMap<String, String>, key: &str) -> Option<T> {
+    serde_json::from_str(keys.get(key)?).ok()
+}

@@ -1,0 +1,306 @@
+//! The steward's loop. Each round reads the keys; the leader then decides, stores, and only then acts.
+
+use crate::cluster::{Changes, Cluster, ClusterArgs, read, to_json};
+use crate::courier::{Courier, stamp};
+use crate::disk_health;
+use crate::jobs::{self, Run, Running};
+use crate::probes::Probes;
+use crate::quorum::QuorumWatch;
+use anyhow::Context;
+use runtime::System;
+use schedule::TimeZone;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fs::{DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::time::Duration;
+use steward_core::alerts::{self, Damper, Look};
+use steward_core::{Check, Election, Lease, Outcome, Runs, Settings, State, keys};
+use tokio::task::{JoinHandle, spawn_local};
+
+/// In rounds: the leader renews its lease, and another takes a lease over that stands still.
+const RENEWAL: u32 = 2;
+const TAKEOVER: u32 = 8;
+/// In rounds: the pause before a message is sent again.
+const RETRY: u32 = 12;
+const SCRAPE_SECONDS: i64 = 3600;
+const JOBS_MAX: usize = 8;
+/// Of each check.
+const LINES_MAX: usize = 50;
+
+/// The command line.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Its folder
+    #[arg(long)]
+    dir: PathBuf,
+    /// Its name: that of the monitor that it runs beside
+    #[arg(long)]
+    id: String,
+    /// The time between two rounds; another steward takes over after eight
+    #[arg(long, default_value = "5s")]
+    interval: schedule::Span,
+}
+
+/// What only the leader has. Dropping it ends its jobs.
+#[derive(Default)]
+struct Leadership {
+    /// It is ahead of the stored state only by what has really happened: runs' ends, and deliveries.
+    state: State,
+    damper: Damper,
+    courier: Courier,
+    jobs: BTreeMap<String, Running>,
+    probing: Option<JoinHandle<(Probes, Vec<Check>)>>,
+    probed: Vec<Check>,
+    scraping: Option<JoinHandle<()>>,
+    renewed: Duration,
+}
+
+struct Steward {
+    args: Args,
+    way: ClusterArgs,
+    interval: Duration,
+    election: Election,
+    leadership: Option<Leadership>,
+    quorum: QuorumWatch,
+}
+
+impl Leadership {
+    fn new(state: State) -> Leadership {
+        // Until the first round of probes, what the last leader found holds.
+        let is_probed = |check: &&Check| {
+            ["CLOUD_", "GATEWAY_", "CERTIFICATE_"].iter().any(|of| check.code.starts_with(of))
+        };
+        Leadership {
+            probed: state.checks.iter().filter(is_probed).cloned().collect(),
+            state,
+            ..Leadership::default()
+        }
+    }
+
+    /// Probes take their time aside, so that the lease does not wait for them.
+    async fn probe(&mut self, settings: &Settings) {
+        let mut probes = Probes::default();
+        match self.probing.take() {
+            Some(task) if !task.is_finished() => return self.probing = Some(task),
+            Some(task) => (probes, self.probed) = task.await.unwrap_or_default(),
+            None => {}
+        }
+        let (settings, before) = (settings.clone(), self.probed.clone());
+        self.probing = Some(spawn_local(async move {
+            let checks = probes.run(&settings, &before).await;
+            (probes, checks)
+        }));
+    }
+
+    /// Takes in the runs that have ended, and gives a line for each.
+    fn end_runs(&mut self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (name, runs) in self.state.runs.iter_mut().filter(|(_, runs)| runs.running.is_some()) {
+            let outcome = match self.jobs.get_mut(name) {
+                Some(job) => job.outcome(),
+                None => Some(Outcome::failure("it was interrupted")),
+            };
+            if let Some(outcome) = outcome {
+                lines.push(format!(
+                    "schedule {name} {}: {}",
+                    if outcome.is_ok { "ran" } else { "failed" },
+                    outcome.summary
+                ));
+                runs.end(outcome);
+                self.jobs.remove(name);
+            }
+        }
+        lines
+    }
+}
+
+/// Begins the runs that are due in `state`, and gives them with the checks of all schedules.
+fn begin_runs(
+    state: &mut State,
+    settings: &Settings,
+    stored: &BTreeMap<String, String>,
+    changes: &mut Changes,
+) -> (Vec<(String, i64)>, Vec<Check>) {
+    let (now, mut begun, mut checks) = (backup::now(), Vec::new(), Vec::new());
+    state.runs.retain(|name, runs| runs.running.is_some() || settings.schedules.contains_key(name));
+    let mut room = JOBS_MAX.saturating_sub(state.runs.values().filter(|runs| runs.running.is_some()).count());
+    for (name, schedule) in &settings.schedules {
+        let zone = jobs::zone(schedule).unwrap_or_else(|e| {
+            checks.push(Check::warning("STEWARD_SETTINGS", format!("{name} runs by UTC: {e:#}")));
+            TimeZone::UTC
+        });
+        let (runs, request) =
+            (state.runs.entry(name.clone()).or_insert(Runs::new(now)), format!("{}{name}", keys::RUN));
+        if room > 0
+            && let Some(at) = runs.begin(schedule, &zone, now, stored.get(&request).map(String::as_str))
+        {
+            room -= 1;
+            changes.extend(stored.contains_key(&request).then_some((request, None)));
+            begun.push((name.clone(), at));
+        }
+        checks.extend(runs.checks(name, schedule, &zone, now));
+    }
+    (begun, checks)
+}
+
+fn bounded(mut checks: Vec<Check>) -> Vec<Check> {
+    checks.sort();
+    checks.chunk_by(|a, b| a.code == b.code).flat_map(|same| same.iter().take(LINES_MAX)).cloned().collect()
+}
+
+impl Steward {
+    async fn lead(
+        &mut self,
+        cluster: &Cluster,
+        stored: &BTreeMap<String, String>,
+        settings: &Settings,
+        elapsed: Duration,
+    ) -> anyhow::Result<()> {
+        let (lease, before) =
+            (read::<Lease>(stored, keys::LEASE), read::<State>(stored, keys::STATE).unwrap_or_default());
+        let mut problems = Vec::new();
+        if !settings.notify.is_empty() {
+            let health: Value = cluster.json(json!({"prefix": "health", "detail": "detail"})).await?;
+            problems = alerts::problems(&health, &cluster.json(json!({"prefix": "osd dump"})).await?);
+        }
+        let is_new = self.leadership.is_none();
+        let leader = self.leadership.get_or_insert_with(|| Leadership::new(before.clone()));
+        leader.probe(settings).await;
+        leader.courier.collect(&mut leader.state.ledger).await;
+        let mut lines = leader.end_runs();
+
+        // If the write fails unanswered, it may have been made. What it begins then counts as interrupted.
+        let (state, mut changes) = (&mut leader.state, Changes::new());
+        let missed_before: Vec<Check> = state.checks.clone();
+        let (begun, mut checks) = begin_runs(state, settings, stored, &mut changes);
+        let is_news = |check: &&Check| check.code == "SCHEDULE_MISSED" && !missed_before.contains(check);
+        lines.extend(checks.iter().filter(is_news).map(|check| format!("schedule {}", check.message)));
+        checks.extend(leader.probed.iter().cloned());
+        checks.extend(
+            settings
+                .refused
+                .iter()
+                .map(|(key, why)| Check::warning("STEWARD_SETTINGS", format!("{key}: {why}"))),
+        );
+        let failures = leader.courier.failures.iter();
+        checks.extend(
+            failures.map(|(name, why)| {
+                Check::warning("NOTIFY_FAILED", format!("{name} gets no messages: {why}"))
+            }),
+        );
+        state.checks = bounded(checks);
+        let (targets, damping) = (settings.notify.keys().cloned().collect(), settings.damping);
+        leader
+            .damper
+            .look(&mut state.ledger, Look { problems: &problems, elapsed, stamp: stamp(), targets, damping });
+        let is_requested = stored.contains_key(keys::SCRAPE);
+        let is_idle = leader.scraping.as_ref().is_none_or(JoinHandle::is_finished);
+        let scrapes = is_idle && (is_requested || (backup::now() - state.scraped).abs() >= SCRAPE_SECONDS);
+        if scrapes {
+            state.scraped = backup::now();
+            changes.insert(keys::SCRAPE.into(), None);
+        }
+
+        changes.extend((*state != before).then(|| (keys::STATE.into(), Some(to_json(state)))));
+        if is_new || !changes.is_empty() || System::mono() - leader.renewed >= self.interval * RENEWAL {
+            let lease = Lease {
+                holder: self.args.id.clone(),
+                beat: lease.map_or(0, |old| old.beat + 1),
+                time: backup::now(),
+            };
+            changes.insert(keys::LEASE.into(), Some(to_json(&lease)));
+            if !cluster.swap(keys::LEASE, stored.get(keys::LEASE).map(String::as_str), &changes).await? {
+                self.leadership = None;
+                return Ok(());
+            }
+            leader.renewed = System::mono();
+        }
+
+        lines.extend(is_new.then(|| format!("the steward {} leads", self.args.id)));
+        leader.courier.dispatch(
+            &leader.state.ledger,
+            &settings.notify,
+            &cluster.fsid(),
+            self.interval * RETRY,
+        );
+        for (name, at) in begun {
+            let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
+            leader.jobs.insert(name, Running::start(self.way.clone(), run)?);
+        }
+        if scrapes {
+            let scrape = disk_health::scrape(cluster.clone(), is_requested);
+            leader.scraping = Some(spawn_local(async {
+                scrape.await.unwrap_or_else(|e| tracing::warn!("the disks' health is not read: {e:#}"));
+            }));
+        }
+        for line in lines {
+            tracing::info!("{line}");
+            cluster.log(&line).await?;
+        }
+        Ok(())
+    }
+
+    async fn round(
+        &mut self,
+        cluster: &Cluster,
+        stored: &BTreeMap<String, String>,
+        elapsed: Duration,
+    ) -> anyhow::Result<()> {
+        let (settings, lease) = (Settings::read(stored), read::<Lease>(stored, keys::LEASE));
+        self.quorum.learn(&settings, &cluster.json(json!({"prefix": "mon dump"})).await?);
+        // Whoever has led meanwhile has changed the state.
+        if lease.as_ref().is_none_or(|lease| lease.holder != self.args.id) {
+            self.leadership = None;
+        }
+        match self.election.may_lead(&self.args.id, lease.as_ref(), System::mono(), self.interval * TAKEOVER)
+        {
+            true => self.lead(cluster, stored, &settings, elapsed).await,
+            false => Ok(()),
+        }
+    }
+}
+
+/// Runs until it is killed. A kill spoils nothing.
+pub async fn run(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
+    let logging = way.conf()?;
+    logging.set("log_to_stderr", "true")?;
+    logging.set("log_file", "")?;
+    let _log = runtime::Log::start(&logging.config());
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&args.dir)
+        .with_context(|| args.dir.display().to_string())?;
+    let lock = File::open(&args.dir)?;
+    lock.try_lock().with_context(|| format!("another steward runs in {}", args.dir.display()))?;
+
+    let (interval, quorum) =
+        (Duration::from_secs(args.interval.secs().unsigned_abs()), QuorumWatch::load(&args.dir));
+    let mut steward =
+        Steward { args, way, interval, election: Election::default(), leadership: None, quorum };
+    let (mut session, mut last, mut had_quorum) = (None, System::mono(), true);
+    loop {
+        let elapsed = System::mono() - std::mem::replace(&mut last, System::mono());
+        let read = async {
+            let cluster = match session.take() {
+                Some(cluster) => cluster,
+                None => steward.way.connect().await?,
+            };
+            cluster.keys(keys::PREFIX).await.map(|stored| (cluster, stored))
+        };
+        let read = read.await.inspect_err(|e| tracing::warn!("{e:#}"));
+        // The time without a quorum says nothing of other problems.
+        let counted = if std::mem::replace(&mut had_quorum, read.is_ok()) { elapsed } else { Duration::ZERO };
+        match read {
+            Ok((cluster, stored)) => {
+                steward.round(&cluster, &stored, counted).await.unwrap_or_else(|e| tracing::warn!("{e:#}"));
+                session = Some(cluster);
+            }
+            Err(_) => steward.election.forget(),
+        }
+        steward.quorum.look(&steward.args.id, had_quorum, elapsed, interval * RETRY).await;
+        tokio::time::sleep(interval).await;
+    }
+}

@@ -1,0 +1,80 @@
+//! The runs of schedules. Each has a thread and a Ceph client of its own, so none holds up the steward's
+//! loop.
+
+pub mod backups;
+pub mod records;
+mod run;
+mod selection;
+mod snapshots;
+
+pub use run::{Run, Tally, store, zone};
+
+use crate::cluster::{Cluster, ClusterArgs};
+use backup::{Repository, size};
+use steward_core::{Job, Outcome};
+use tokio::sync::oneshot;
+
+/// A run under way. It ends when this is dropped.
+pub struct Running(oneshot::Receiver<Outcome>);
+
+impl Running {
+    pub fn start(way: ClusterArgs, run: Run) -> anyhow::Result<Running> {
+        let (mut end, outcome) = oneshot::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let work = async move || {
+            let result = tokio::select! {
+                result = async { run.carry_out(&way.connect().await?).await } => result,
+                () = end.closed() => return,
+            };
+            drop(end.send(result.unwrap_or_else(|e| Outcome::failure(format!("{e:#}")))));
+        };
+        std::thread::Builder::new()
+            .name("job".into())
+            .spawn(move || tokio::task::LocalSet::new().block_on(&runtime, Box::pin(work())))?;
+        Ok(Running(outcome))
+    }
+
+    /// `None` while it goes on.
+    pub fn outcome(&mut self) -> Option<Outcome> {
+        match self.0.try_recv() {
+            Err(oneshot::error::TryRecvError::Empty) => None,
+            ended => Some(ended.unwrap_or_else(|_| Outcome::failure("it has crashed"))),
+        }
+    }
+}
+
+/// Verifies a store. Damage is a failure, which names the backups that it hurts.
+pub async fn verify(repository: &Repository) -> anyhow::Result<(Outcome, Vec<String>)> {
+    let findings = repository.verify().await?;
+    let hurt = findings.hurt.iter().map(|(id, what)| format!("backup {} is hurt: {what}", id.short()));
+    let lines: Vec<String> = findings.damage.iter().cloned().chain(hurt).collect();
+    let ids = Vec::from_iter(findings.hurt.keys().map(|id| id.short())).join(" ");
+    let summary = match (findings.damage.len(), findings.hurt.len()) {
+        (0, 0) => format!("{} backups are whole; {} were read", findings.backups, size(findings.bytes)),
+        (files, 0) => format!("{files} files are damaged, and no backup is hurt"),
+        (files, hurt) => format!("{files} files are damaged, and {hurt} backups are hurt: {ids}"),
+    };
+    Ok((Outcome { is_ok: lines.is_empty(), summary, ..Outcome::default() }, lines))
+}
+
+impl Run {
+    pub async fn carry_out(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
+        Ok(match self.schedule().job {
+            Job::Snapshot => snapshots::run(self, cluster).await?.outcome(""),
+            Job::Backup => {
+                let repository = self.repository().await?;
+                let (tally, read) = backups::run(self, cluster, &repository).await?;
+                tally.outcome(&format!(", {} read, {} stored", size(read), size(repository.written())))
+            }
+            Job::Verify => {
+                let (outcome, lines) = verify(&self.repository().await?).await?;
+                lines.iter().for_each(|line| tracing::warn!("{line}"));
+                outcome
+            }
+            Job::Prune => {
+                let summary = format!("{} are freed", size(self.repository().await?.prune().await?));
+                Outcome { is_ok: true, summary, ..Outcome::default() }
+            }
+        })
+    }
+}

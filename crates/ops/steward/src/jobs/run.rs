@@ -1,0 +1,82 @@
+//! [`Run`]: one run of a schedule. [`Tally`]: what it has done.
+
+use anyhow::{Context, bail};
+use backup::{Repository, S3Access, Store};
+use schedule::TimeZone;
+use std::path::{Path, PathBuf};
+use steward_core::{LOCAL_STORE, Outcome, Schedule, Settings, StoreSettings};
+
+/// The failures that a run's summary names.
+const NAMED_MAX: usize = 3;
+
+/// One run.
+pub struct Run {
+    /// Of its schedule.
+    pub name: String,
+    /// Its instant.
+    pub at: i64,
+    pub settings: Settings,
+    /// The steward's folder.
+    pub dir: PathBuf,
+}
+
+pub fn zone(schedule: &Schedule) -> anyhow::Result<TimeZone> {
+    match schedule.timezone.as_deref() {
+        None | Some("UTC") => Ok(TimeZone::UTC),
+        Some(name) => {
+            TimeZone::get(name).with_context(|| format!("this host's tzdata lacks the time zone {name:?}"))
+        }
+    }
+}
+
+/// `dir` is the steward's folder, which has the local store.
+pub fn store(settings: &StoreSettings, dir: &Path) -> anyhow::Result<Store> {
+    let StoreSettings { url, access_key, secret_key, region, ca, .. } = settings.clone();
+    let url = if url == LOCAL_STORE {
+        std::path::absolute(dir.join("backups"))?.display().to_string()
+    } else {
+        url
+    };
+    Store::new(&url, &S3Access { access_key, secret_key, region, ca })
+}
+
+/// What a run has done so far. One item's failure holds no other up.
+#[derive(Default)]
+pub struct Tally {
+    pub made: u64,
+    pub removed: u64,
+    /// What the operator should know of a run that worked.
+    pub notes: Vec<String>,
+    failures: Vec<String>,
+}
+
+impl Tally {
+    pub fn fail(&mut self, item: impl std::fmt::Display, error: &anyhow::Error) {
+        tracing::warn!("{item}: {error:#}");
+        self.failures.push(format!("{item}: {error:#}"));
+    }
+
+    pub(super) fn outcome(self, what: &str) -> Outcome {
+        let Tally { made, removed, notes, failures } = self;
+        let (is_ok, count) = (failures.is_empty(), failures.len() + notes.len());
+        let mut parts: Vec<String> = failures.into_iter().chain(notes).take(NAMED_MAX).collect();
+        parts.extend(count.checked_sub(NAMED_MAX + 1).map(|more| format!("and {} more", more + 1)));
+        parts.insert(if is_ok { 0 } else { parts.len() }, format!("{made} made, {removed} removed{what}"));
+        Outcome { is_ok, summary: parts.join("; "), made, removed }
+    }
+}
+
+impl Run {
+    pub(super) fn schedule(&self) -> &Schedule {
+        &self.settings.schedules[&self.name]
+    }
+
+    pub async fn repository(&self) -> anyhow::Result<Repository> {
+        let name = self.schedule().store.as_deref().unwrap_or_default();
+        let Some(settings) = self.settings.stores.get(name) else { bail!("no store is named {name}") };
+        match store(settings, &self.dir)? {
+            store if settings.url == LOCAL_STORE => Repository::open_or_create(store, &settings.key).await,
+            store => Repository::open(store, &settings.key).await,
+        }
+    }
+}

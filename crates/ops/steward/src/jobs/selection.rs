@@ -1,0 +1,129 @@
+//! From a schedule's selectors to the things that exist now.
+
+use super::{Run, Tally};
+use crate::Cluster;
+use crate::cloud::{self, Disk, Inventory, Resource};
+use anyhow::{Context, anyhow};
+use backup_core::{Item, Kind};
+use cloud_client::Api;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use steward_core::Selector;
+
+/// What a run works on.
+pub struct Selection {
+    /// A session, if a selector needs one.
+    pub api: Option<Api>,
+    /// Each has its disks. A volume of a selected server is only there.
+    pub items: BTreeMap<Item, Resource>,
+}
+
+fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
+    match selector {
+        Selector::Cloud => true,
+        Selector::Project(id) => resource.project == *id,
+        Selector::Tag(tag) => resource.tags.contains(tag),
+        Selector::Server(id) => kind == Kind::Server && resource.id == *id,
+        Selector::Volume(id) => kind == Kind::Volume && resource.id == *id,
+        _ => false,
+    }
+}
+
+fn rbd_image(pool: &str, image: &str) -> (Item, Resource) {
+    let disk = Disk { device: "disk".into(), pool: pool.into(), image: image.into(), ..Disk::default() };
+    let id = format!("{pool}/{image}");
+    (
+        Item { kind: Kind::Rbd, id: id.clone() },
+        Resource { id, name: image.into(), disks: vec![disk], ..Resource::default() },
+    )
+}
+
+fn resources(inventory: &Inventory) -> impl Iterator<Item = (Kind, &Resource)> {
+    let kinds = [
+        (Kind::Server, &inventory.servers),
+        (Kind::Volume, &inventory.volumes),
+        (Kind::Image, &inventory.images),
+    ];
+    kinds.into_iter().flat_map(|(kind, all)| all.iter().map(move |resource| (kind, resource)))
+}
+
+impl Selection {
+    /// A server or volume that is named, and missing, is a failure in `tally`.
+    pub async fn of(run: &Run, cluster: &Cluster, tally: &mut Tally) -> anyhow::Result<Selection> {
+        let (selectors, mut items) = (&run.schedule().select, BTreeMap::new());
+        let mut api = None;
+        if selectors.iter().any(Selector::needs_cloud) {
+            let inventory =
+                Inventory::fetch(api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?)).await?;
+            let mut attached = BTreeSet::new();
+            for (kind, resource) in resources(&inventory).filter(|(_, r)| r.is_settled && !r.disks.is_empty())
+            {
+                let is_new = kind != Kind::Volume || !attached.contains(&resource.id);
+                if is_new && selectors.iter().any(|selector| is_selected(selector, kind, resource)) {
+                    attached.extend(resource.disks.iter().filter_map(|disk| disk.volume.as_ref()));
+                    items.insert(Item { kind, id: resource.id.clone() }, resource.clone());
+                }
+            }
+            for selector in selectors
+                .iter()
+                .filter(|s| matches!(s, Selector::Server(_) | Selector::Volume(_) | Selector::Project(_)))
+            {
+                if !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource)) {
+                    tally.fail(selector, &anyhow!("the cloud has nothing with this id"));
+                }
+            }
+        }
+        for selector in selectors {
+            match selector {
+                Selector::Rbd(pool, image) => items.extend([rbd_image(pool, image)]),
+                Selector::Pool(pool) => {
+                    let images =
+                        rbd::directory::list(&backup::disks::pool(&cluster.rados, pool).await?).await;
+                    items.extend(
+                        images
+                            .with_context(|| selector.to_string())?
+                            .keys()
+                            .map(|image| rbd_image(pool, image)),
+                    );
+                }
+                _ => {}
+            }
+        }
+        Ok(Selection { api, items })
+    }
+
+    /// Notes the failures of a run's items, but for those that were deleted meanwhile.
+    pub async fn report(&self, failures: Vec<(&Item, anyhow::Error)>, tally: &mut Tally) {
+        let now = match self.api.as_ref().filter(|_| !failures.is_empty()) {
+            Some(api) => Inventory::fetch(api).await.ok(),
+            None => None,
+        };
+        for (item, error) in failures {
+            let has_gone = |now: &Inventory| {
+                !resources(now).any(|(_, resource)| resource.id == item.id && resource.is_settled)
+            };
+            if item.kind == Kind::Rbd || !now.as_ref().is_some_and(has_gone) {
+                tally.fail(item, &error);
+            }
+        }
+    }
+
+    /// Does `take` while a server's file systems are frozen, if its guest has an agent. A guest cannot fail
+    /// the run: without its help the disks are as after a power cut.
+    pub async fn frozen<T>(&self, server: &Resource, tally: &mut Tally, take: impl Future<Output = T>) -> T {
+        let Some(api) = self.api.as_ref().filter(|_| server.can_freeze) else { return take.await };
+        let ask = async |what: &str| {
+            let answer =
+                api.ask("POST", &format!("/compute/operator/servers/{}/{what}", server.id), json!({})).await;
+            answer.inspect_err(|e| tracing::warn!("server {}: {e:#}", server.id)).ok()?["file_systems"]
+                .as_u64()
+        };
+        let frozen = ask("freeze").await;
+        let taken = take.await;
+        // Fewer are thawed if the host has done it first.
+        if ask("thaw").await != frozen || frozen.is_none() {
+            tally.notes.push(format!("server:{} was not frozen", server.id));
+        }
+        taken
+    }
+}

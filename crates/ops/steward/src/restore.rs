@@ -1,0 +1,280 @@
+//! Restores: into the disks that were saved, as a new image, volume or server, and all of a cloud.
+
+use crate::Cluster;
+use crate::cloud::{self, COMPUTE, Inventory, await_status, items, text};
+use crate::jobs::backups::{IMAGE_SNAPSHOT, WHOLE_CLOUD, with_images};
+use anyhow::{Context, bail, ensure};
+use backup::disks::pool;
+use backup::{Backup, Files, Repository};
+use backup_core::{Disk, Item, Kind, Node};
+use cloud_client::Api;
+use rados::{Errno, Rados};
+use runtime::say;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+
+const GIB: u64 = 1 << 30;
+
+/// A repository under a shared lock, and the cluster that gets the data.
+pub struct Restorer<'a> {
+    pub repository: &'a Repository,
+    pub cluster: &'a Cluster,
+}
+
+fn disks(files: &Files) -> impl Iterator<Item = (&Node, &Disk)> {
+    files.manifest.disks.iter().filter_map(|(name, disk)| Some((files.nodes.get(name)?, disk)))
+}
+
+/// These fields of an object, where it has them.
+fn pick(object: &Value, names: &[&str]) -> Map<String, Value> {
+    names
+        .iter()
+        .filter(|name| !object[**name].is_null())
+        .map(|name| (name.to_string(), object[*name].clone()))
+        .collect()
+}
+
+/// The records that a restore of the whole cloud begins with: the named ones, or else the newest.
+pub fn whole_cloud<'b>(all: &'b [Backup], named: Option<&'b Backup>) -> anyhow::Result<&'b Backup> {
+    let is_whole = |backup: &&Backup| backup.item.kind == Kind::Records && backup.name() == WHOLE_CLOUD;
+    match named {
+        Some(named) => Some(named).filter(is_whole).context("that is no backup of a whole cloud's records"),
+        None => all.iter().rfind(is_whole).context("the store has no backup of a whole cloud"),
+    }
+}
+
+impl Restorer<'_> {
+    /// Into the images that were saved. Nobody may have one open.
+    pub async fn in_place(&self, backup: &Backup) -> anyhow::Result<()> {
+        ensure!(
+            backup.item.kind != Kind::Image,
+            "an image never changes: `loligo backup dump` gives its file"
+        );
+        let files = self.repository.files(backup).await?;
+        ensure!(disks(&files).count() > 0, "it has no disk: `loligo backup dump` gives its files");
+        // Nothing is written unless all can be.
+        for (node, disk) in disks(&files) {
+            self.repository.check_disk(node)?;
+            backup::disks::check_unused(&pool(&self.cluster.rados, &disk.pool).await?, &disk.image).await?;
+        }
+        for (node, disk) in disks(&files) {
+            self.repository
+                .restore_over(node, &pool(&self.cluster.rados, &disk.pool).await?, &disk.image)
+                .await?;
+            say::line(&format!("{}/{} is restored", disk.pool, disk.image))?;
+        }
+        Ok(())
+    }
+
+    /// As the new RBD image `POOL[/NAMESPACE]/IMAGE`.
+    pub async fn as_image(&self, backup: &Backup, device: Option<&str>, to: &str) -> anyhow::Result<()> {
+        let (files, (name, image)) =
+            (self.repository.files(backup).await?, to.rsplit_once('/').context("write POOL/IMAGE")?);
+        let [(node, disk)] =
+            Vec::from_iter(disks(&files).filter(|(node, _)| device.is_none_or(|d| d == node.name)))[..]
+        else {
+            bail!(
+                "name one of its disks by --disk: {}",
+                Vec::from_iter(files.manifest.disks.into_keys()).join(" ")
+            );
+        };
+        self.repository.restore_new(node, disk, &pool(&self.cluster.rados, name).await?, image).await?;
+        Ok(say::line(&format!("{to} is restored"))?)
+    }
+
+    /// Makes a volume like `old`, and fills it. Gives its id.
+    async fn new_volume(&self, api: &Api, node: &Node, old: &Value, image: &Value) -> anyhow::Result<String> {
+        let path = format!("{}/volumes", cloud::volumes(api));
+        let mut new = pick(old, &["name", "description", "volume_type", "metadata"]);
+        new.insert("size".into(), node.size.div_ceil(GIB).max(1).into());
+        let id = text(&api.ask("POST", &path, json!({"volume": new})).await?["volume"]["id"]).to_owned();
+        let (path, action) = (format!("{path}/{id}"), format!("{path}/{id}/action"));
+        let fill = async {
+            let made = await_status(api, &path, "/volume/status", "available").await?;
+            ensure!(made["volume"]["encrypted"] != true, "its volume type is encrypted now");
+            // The session may be a member's, and only an administrator learns where a volume is.
+            let steward = cloud::log_in(self.cluster.settings().await?.0.cloud.as_ref()).await?;
+            let volume = Inventory::fetch(&steward).await?.volumes.into_iter().find(|volume| volume.id == id);
+            let disk = volume.and_then(|volume| volume.disks.into_iter().find(|disk| disk.cluster.is_none()));
+            let disk = disk.context("its new volume is in another cluster")?;
+            self.repository
+                .restore_over(node, &pool(&self.cluster.rados, &disk.pool).await?, &disk.image)
+                .await?;
+            let is_hardware = |(key, value): &(&String, &Value)| {
+                (key.starts_with("hw_") || key.starts_with("os_")) && value.is_string()
+            };
+            let hardware = image
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(is_hardware)
+                .filter(|(key, _)| !key.starts_with("os_hash"));
+            let metadata: BTreeMap<_, _> = hardware.collect();
+            if old["bootable"] == "true" {
+                api.ask("POST", &action, json!({"os-set_bootable": {"bootable": true}})).await?;
+                api.ask("POST", &action, json!({"os-set_image_metadata": {"metadata": metadata}})).await?;
+            }
+            Ok(())
+        };
+        match fill.await {
+            Ok(()) => Ok(say::line(&format!("volume {id} is restored")).map(|()| id)?),
+            // Half a volume must not pass for a whole one.
+            Err(e) => api.ask("DELETE", &path, json!({})).await.and(Err(e)),
+        }
+    }
+
+    /// A port like `old`, with its addresses if they are free.
+    async fn new_port(&self, api: &Api, old: &Value) -> anyhow::Result<Value> {
+        let make = async |names: &[&str]| {
+            let port = pick(
+                old,
+                &[&["network_id", "name", "security_groups", "allowed_address_pairs"], names].concat(),
+            );
+            anyhow::Ok(
+                api.ask("POST", "/network/v2.0/ports", json!({"port": port})).await?["port"]["id"].take(),
+            )
+        };
+        match make(&["mac_address", "fixed_ips"]).await {
+            Ok(id) => Ok(id),
+            Err(_) => {
+                say::aside(&format!(
+                    "the addresses of port {} are not free, so it gets new ones",
+                    text(&old["id"])
+                ));
+                make(&[]).await
+            }
+        }
+    }
+
+    async fn new_server(&self, api: &Api, files: &Files) -> anyhow::Result<()> {
+        let (settings, old) = (&files.manifest.settings, &files.manifest.settings["server"]);
+        let (flavors, wanted) = (api.get("/compute/v2.1/flavors").await?, &old["flavor"]["original_name"]);
+        let flavor = items(&flavors["flavors"]).iter().find(|flavor| flavor["name"] == *wanted);
+        let flavor = flavor.with_context(|| format!("the cloud has no flavor {wanted}: make one"))?;
+        let (mut networks, mut mappings) = (Vec::new(), Vec::new());
+        for port in items(&settings["ports"]) {
+            networks.push(json!({"port": self.new_port(api, port).await?}));
+        }
+        for device in items(&settings["devices"]).iter().map(text) {
+            let (Some(node), Some(disk)) = (files.nodes.get(device), files.manifest.disks.get(device)) else {
+                continue;
+            };
+            // The cloud makes these anew.
+            if [".config", ".swap", ".rescue"].iter().any(|end| disk.image.ends_with(end)) {
+                continue;
+            }
+            let is_root = mappings.is_empty();
+            let local =
+                json!({"name": format!("{} {device}", text(&old["name"])), "bootable": is_root.to_string()});
+            let volume = settings["volumes"].get(device).unwrap_or(&local);
+            let id = self
+                .new_volume(
+                    api,
+                    node,
+                    volume,
+                    volume.get("volume_image_metadata").unwrap_or(&settings["image"]),
+                )
+                .await?;
+            let index = if is_root { 0 } else { -1 };
+            mappings.push(json!({"uuid": id, "source_type": "volume", "destination_type": "volume", "boot_index": index}));
+        }
+        let mut new = pick(old, &["name", "description", "metadata", "tags"]);
+        new.extend(old["OS-EXT-SRV-ATTR:user_data"].as_str().map(|data| ("user_data".into(), data.into())));
+        let networks = if networks.is_empty() { "none".into() } else { networks.into() };
+        new.extend([("flavorRef".into(), flavor["id"].clone()), ("networks".into(), networks)]);
+        new.extend([
+            ("block_device_mapping_v2".into(), mappings.into()),
+            ("config_drive".into(), (old["config_drive"] == "True").into()),
+        ]);
+        let made = api.ask_in(COMPUTE, "POST", "/compute/v2.1/servers", json!({"server": new})).await?;
+        let id = text(&made["server"]["id"]);
+        await_status(api, &format!("/compute/v2.1/servers/{id}"), "/server/status", "active").await?;
+        Ok(say::line(&format!("server {id} is restored"))?)
+    }
+
+    /// As a new volume or server of the session's project.
+    pub async fn as_new(&self, backup: &Backup, api: &Api) -> anyhow::Result<()> {
+        let files = self.repository.files(backup).await?;
+        let volumes = &files.manifest.settings["volumes"];
+        let is_encrypted =
+            volumes.as_object().into_iter().flatten().any(|(_, volume)| volume["encrypted"] == true);
+        ensure!(
+            !is_encrypted,
+            "an encrypted volume has its key in the records: restore it in place, or with its cloud"
+        );
+        disks(&files).try_for_each(|(node, _)| self.repository.check_disk(node))?;
+        match (backup.item.kind, disks(&files).next()) {
+            (Kind::Server, _) => self.new_server(api, &files).await,
+            (Kind::Records, _) | (_, None) => bail!("it has no disk: `loligo backup dump` gives its files"),
+            (_, Some((node, _))) => {
+                let old = &volumes[&node.name];
+                self.new_volume(api, node, old, &old["volume_image_metadata"]).await.map(drop)
+            }
+        }
+    }
+
+    async fn missing_disk(&self, kind: Kind, node: &Node, disk: &Disk) -> anyhow::Result<()> {
+        let (rados, name) = (&self.cluster.rados, disk.pool.split('/').next().unwrap_or_default());
+        if rados.map().pool_by_name(name).is_none() {
+            rados::monitors::create_pool(rados, name, None).await?;
+            self.cluster
+                .command(json!({"prefix": "osd pool application enable", "pool": name, "app": "rbd"}))
+                .await?;
+        }
+        if let Some((_, namespace)) = disk.pool.split_once('/') {
+            match rbd::directory::namespace_create(&pool(rados, name).await?, namespace).await {
+                Ok(()) | Err(Errno::EEXIST) => {}
+                Err(e) => return Err(e.into()),
+            }
+        }
+        let pool = pool(rados, &disk.pool).await?;
+        if rbd::directory::id_of(&pool, &disk.image).await == Err(Errno::ENOENT) {
+            self.repository.restore_new(node, disk, &pool, &disk.image).await?;
+            say::line(&format!("{}/{} is restored", disk.pool, disk.image))?;
+        }
+        if kind == Kind::Image {
+            let protect = async |images: &[rbd::LocalImage]| {
+                let done = |result, meaning| if result == Err(meaning) { Ok(()) } else { result };
+                done(images[0].snap_create(IMAGE_SNAPSHOT).await, Errno::EEXIST)?;
+                Ok(done(images[0].snap_protect(IMAGE_SNAPSHOT).await, Errno::EBUSY)?)
+            };
+            with_images(rados, [(disk.pool.as_str(), disk.image.as_str())], protect).await?;
+        }
+        Ok(())
+    }
+
+    /// Restores each disk of a run that the pools lack, under its own name. It can be repeated. An item that
+    /// the run did not save comes from its newest backup before; one that has none is named, and left to
+    /// `loligo backup check`.
+    pub async fn all_disks(&self, all: &[Backup], records: &Backup) -> anyhow::Result<()> {
+        let is_usable =
+            |b: &&Backup| b.snapshot.hostname == records.snapshot.hostname && b.time() <= records.time();
+        let newest: BTreeMap<&Item, &Backup> =
+            all.iter().filter(is_usable).map(|backup| (&backup.item, backup)).collect();
+        let mut failed = 0;
+        for item in self.repository.files(records).await?.manifest.items {
+            let Some(backup) = newest.get(&item) else {
+                say::aside(&format!("{item} has no backup"));
+                continue;
+            };
+            if backup.time() != records.time() {
+                say::aside(&format!("{item} is from {}", backup.snapshot.time));
+            }
+            let restore = async {
+                for (node, disk) in disks(&self.repository.files(backup).await?) {
+                    self.missing_disk(item.kind, node, disk).await?;
+                }
+                anyhow::Ok(())
+            };
+            if let Err(e) = restore.await {
+                say::aside(&format!("{item}: {e:#}"));
+                failed += 1;
+            }
+        }
+        ensure!(
+            failed == 0,
+            "{failed} items are not restored: repeat the command, or forget their backups first"
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,71 @@
+//! The part of `deploy apply` for the stewards, and the restore of a cloud from a backup.
+
+use super::draft::{Planner, Stage};
+use crate::facts::Package;
+use crate::failure::Failure;
+use crate::files;
+use crate::spec::{Role, Spec};
+use crate::step::Step;
+use steward_core::{Described, Gateway};
+
+const ISCSI_PORT: u16 = 3260;
+
+impl Planner<'_> {
+    fn need_files(&self, described: &Described) -> Result<(), Failure> {
+        match described.files().iter().find(|file| !self.files.contains(*file)) {
+            Some(file) => Err(Failure::new(format!("{file} is missing"), "put it into the working folder")),
+            None => Ok(()),
+        }
+    }
+
+    /// For a cloud that does not exist yet. The disks come first, so a run that was cut off is repeated
+    /// whole.
+    pub(super) fn restore(&mut self, spec: &Spec, member: &str) -> Result<(), Failure> {
+        let Some(from) = &spec.restore_from else { return Ok(()) };
+        let mut stores = spec.steward().stores;
+        stores.retain(|name, _| from.split(':').next() == Some(name));
+        let store = Described { stores, ..Described::default() };
+        self.need_files(&store)?;
+        self.at_monitor(Step::RestoreDisks(store.clone(), from.clone()))?;
+        self.alone(member, Step::RestoreCloud(store, from.clone()))
+    }
+
+    pub(super) fn stewards(&mut self, spec: &Spec) -> Result<(), Failure> {
+        // Another build may lack the steward. `apply` has warned of it.
+        if spec
+            .hosts
+            .keys()
+            .any(|name| self.world.host(name).is_ok_and(|host| host.package == Package::Other))
+        {
+            return Ok(());
+        }
+        let mut described = spec.steward();
+        for (name, host) in spec.with(Role::Iscsi) {
+            let address = (self.address(name, host.address)?, ISCSI_PORT).into();
+            described.gateways.insert(format!("iscsi.{name}"), Gateway { address, tls: false });
+        }
+        for (name, host) in spec.with(Role::S3) {
+            let address = spec.s3.clone().unwrap_or_default().listener(self.address(name, host.address)?);
+            described.gateways.insert(format!("s3.{name}"), Gateway { address, tls: true });
+        }
+        for file in described.key_files() {
+            if self.files.insert(file.clone()) {
+                self.local(Stage::NewBackupKey(file));
+            }
+        }
+        self.need_files(&described)?;
+        if let Some((member, _)) = spec.with(Role::Cloud).next() {
+            self.alone(member, Step::FetchRecordsKey)?;
+            self.at_monitor(Step::LinkSteward)?;
+            self.local(Stage::Delete(files::RECORDS_KEY.into()));
+        }
+        self.at_monitor(Step::ConfigureSteward(described))?;
+        for (name, _) in spec.with(Role::Mon) {
+            self.step(name, Step::StartSteward(name.into()))?;
+            if spec.mirroring || self.world.host(name)?.has_mirror {
+                self.step(name, Step::SetMirror(name.into(), spec.mirroring))?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,212 @@
+//! `loligo volume serve`: reports this host's disks, and carries out what the web page orders for them.
+//!
+//! An order becomes the plan of the `deploy` command that means the same, with this host as its only one. So
+//! it has the same guards, and is repeated after a crash.
+
+use super::cluster::Ceph;
+use super::system::{self, put, run, say, word};
+use super::{look, records, setup, steward};
+use crate::wire::{self, Files, Level};
+use anyhow::{Context, bail, ensure};
+use deploy_core::conf::Conf;
+use deploy_core::disks::Disks;
+use deploy_core::facts::Host;
+use deploy_core::places::{Kind, Place};
+use deploy_core::{Planner, Stage, Step, World, files};
+use std::time::{Duration, Instant};
+use steward_core::disk_orders::{self as keys, Disk, Order, Progress, Report, Task};
+
+pub const HOME: &str = "/var/lib/loligo/disks";
+const NOTE: &str = "/var/lib/loligo/disks/layout";
+const POLL: Duration = Duration::from_secs(3);
+/// Between two looks at the disks, unless a device has come or gone.
+const LOOK: Duration = Duration::from_secs(300);
+
+pub fn make_user(host: &str) -> anyhow::Result<Files> {
+    let (user, caps) = keys::host_user(host);
+    Ok([(files::keyring(&user), Ceph::admin()?.keyring(&format!("client.{user}"), &["mon", &caps])?)].into())
+}
+
+pub fn set_service(keyring: Option<&String>) -> anyhow::Result<()> {
+    const UNIT: &str = "loligo-disks.service";
+    let Some(keyring) = keyring else {
+        run(&["systemctl", "disable", "--now", UNIT])?;
+        return Ok(std::fs::remove_dir_all(HOME)?);
+    };
+    steward::private_folder(HOME, "root")?;
+    run(&["systemctl", "enable", UNIT])?;
+    put(&format!("{HOME}/keyring"), keyring, 0o600, "root")?;
+    run(&["systemctl", "restart", UNIT]).map(drop)
+}
+
+fn disk(place: &Place) -> Disk {
+    let osds = place.owners.iter().filter_map(|record| record.id).map(|id| format!("osd.{id}"));
+    let words = Vec::from_iter(osds.chain(place.user.clone()).chain(place.content.clone()));
+    Disk {
+        path: place.path.clone(),
+        bytes: place.bytes,
+        content: (!words.is_empty()).then(|| words.join(", ")),
+    }
+}
+
+fn disks(host: &Host) -> Vec<Disk> {
+    host.places.iter().filter(|place| place.kind == Kind::Disk && place.bytes > 0).map(disk).collect()
+}
+
+/// The task that was begun and not finished, with its places.
+fn noted() -> Option<(Task, Disks)> {
+    serde_json::from_str(&word(NOTE).ok()?).ok()
+}
+
+/// The places of a task's new OSD. They are noted, since the old OSD's record goes before the new one comes.
+fn layout(task: &Task) -> anyhow::Result<Option<Disks>> {
+    let (device, like) = match (task, noted()) {
+        (Task::Remove { .. }, _) => return Ok(None),
+        (_, Some((begun, disks))) if begun == *task => return Ok(Some(disks)),
+        (Task::Add { device, is_encrypted }, _) => {
+            (device, Disks { is_encrypted: *is_encrypted, ..Disks::on(String::new()) })
+        }
+        (Task::Replace { osd, device }, noted) => {
+            let recorded =
+                records::all()?.into_iter().find(|record| record.id == Some(*osd)).map(|r| r.asked);
+            let noted =
+                noted.filter(|(begun, _)| matches!(begun, Task::Replace { osd: id, .. } if id == osd));
+            (
+                device,
+                recorded.or(noted.map(|(_, disks)| disks)).with_context(|| format!("it has no osd.{osd}"))?,
+            )
+        }
+    };
+    ensure!(like.osds_per_device == 1, "its disk has several OSDs: use `loligo deploy osd replace`");
+    let is_free = |disk: &Disk| disk.path == *device && disk.content.is_none();
+    ensure!(disks(&look(None)?).iter().any(is_free), "{device} is no free disk");
+    let disks = Disks { data: device.clone(), ..like };
+    put(NOTE, &serde_json::to_string(&(task, &disks))?, 0o600, "root")?;
+    Ok(Some(disks))
+}
+
+/// This host, and a monitor's that stands for the cluster.
+fn world(ceph: &Ceph, host: Host) -> anyhow::Result<World> {
+    let (cluster, conf) = (ceph.facts()?, host.conf.clone().context("it has no ceph.conf")?);
+    let monitor = cluster.mons.first().context("the cluster has no monitor")?.0.clone();
+    let mut hosts = std::collections::BTreeMap::from([(host.hostname.clone(), host)]);
+    let speaker = hosts.entry(monitor.clone()).or_default();
+    (speaker.conf, speaker.cluster) = (Some(conf.clone()), Some(cluster));
+    Ok(World {
+        hosts: hosts.into_iter().map(|(name, host)| (name, Ok(host))).collect(),
+        conf: Some(Conf::parse(&conf)?),
+        files: [files::CONF, files::BOOTSTRAP_OSD].map(String::from).into(),
+        named_mons: [monitor].into(),
+        ..World::default()
+    })
+}
+
+fn carry_out(ceph: &Ceph, order: &Order, mut tell: impl FnMut(&Step)) -> anyhow::Result<()> {
+    let (name, disks) = (runtime::short_host(), layout(&order.task)?);
+    let world = world(ceph, look(Some(disks.iter().flat_map(Disks::paths).cloned().collect()))?)?;
+    let mut planner = Planner::new(&world);
+    match (&order.task, &disks) {
+        (Task::Replace { osd, .. }, Some(disks)) => planner.replace_osd(*osd, &name, disks, true)?,
+        (Task::Remove { osd }, _) => planner.remove_osds_of(&name, &[*osd])?,
+        (_, Some(disks)) => {
+            planner.prepare(&name, disks, None).and_then(|()| planner.activate(&name, &disks.data))?
+        }
+        (_, None) => unreachable!("only a removal needs no disk"),
+    }
+    let files = Files::from([(files::BOOTSTRAP_OSD.into(), order.bootstrap.clone())]);
+    for stage in planner.finish().stages {
+        let Stage::Hosts(steps) = stage else { bail!("this needs `loligo deploy`") };
+        for step in steps.values().flatten().filter(|step| **step != Step::PushConf) {
+            tell(step);
+            if !ceph.take_for_osd(step)? {
+                super::take(step, &files)?;
+            }
+        }
+    }
+    if disks.is_some() {
+        std::fs::remove_file(NOTE)?;
+    }
+    Ok(())
+}
+
+struct Server {
+    host: String,
+    ceph: Ceph,
+    report: Report,
+    posted: Option<Report>,
+    /// When the disks were looked at, and the kernel's list of them then.
+    looked: Option<(Instant, String)>,
+}
+
+impl Server {
+    fn post(&mut self) -> anyhow::Result<()> {
+        if self.posted.as_ref() != Some(&self.report) {
+            let words = ["-i", "-", "config-key", "set", &keys::report_key(&self.host)];
+            self.ceph.feed(&words, &serde_json::to_string(&self.report)?)?;
+            self.posted = Some(self.report.clone());
+        }
+        Ok(())
+    }
+
+    fn look(&mut self) -> anyhow::Result<()> {
+        let devices = word("/proc/partitions")?;
+        if self.looked.as_ref().is_none_or(|(at, seen)| at.elapsed() > LOOK || *seen != devices) {
+            let host = look(None)?;
+            self.report.disks = disks(&host);
+            self.report.osds = host.osds.iter().filter_map(|r| Some((r.id?, r.asked.to_string()))).collect();
+            if let Some((Task::Replace { osd, .. }, _)) = noted()
+                && self.report.osds.iter().all(|(id, _)| *id != osd)
+            {
+                self.report.osds.push((osd, "none: replace it again".into()));
+            }
+            self.looked = Some((Instant::now(), devices));
+        }
+        self.post()
+    }
+
+    fn work(&mut self, order: &Order) -> anyhow::Result<()> {
+        let user = format!("client.{}", keys::lent_user(&self.host).0);
+        let lent = Ceph::login(&user, &order.keyring)?;
+        let done = carry_out(&lent, order, |step| {
+            self.report.last = Some((order.id, order.task.clone(), Progress::Step(step.to_string())));
+            drop(self.post());
+        });
+        let end = done.map_or_else(|e| Progress::Failed(wire::failure(e).why), |()| Progress::Done);
+        (self.report.last, self.looked) = (Some((order.id, order.task.clone(), end)), None);
+        // The order goes last, so that the next one's user is not the one that is removed here.
+        system::wait(system::PATIENCE / 8, || lent.ask(&["auth", "rm", &user]).map(drop)).or_else(|e| {
+            say(Level::Warning, &format!("{user} may be left: {e:#}"));
+            Ok(())
+        })
+    }
+
+    fn round(&mut self) -> anyhow::Result<()> {
+        let key = keys::order_key(&self.host);
+        if let Ok(text) = self.ceph.ask(&["config-key", "get", &key]) {
+            match serde_json::from_str::<Order>(&text) {
+                Ok(order) if self.report.last.as_ref().is_some_and(|last| last.0 == order.id) => {}
+                Ok(order) => self.work(&order)?,
+                Err(_) => say(Level::Warning, &format!("{key} is no order")),
+            }
+            self.look()?;
+            self.ceph.ask(&["config-key", "rm", &key])?;
+        }
+        self.look()
+    }
+}
+
+/// Runs until the program is replaced. systemd then starts the new one.
+pub fn serve() -> anyhow::Result<()> {
+    let host = runtime::short_host();
+    let ceph =
+        Ceph::login(&format!("client.{}", keys::host_user(&host).0), &word(format!("{HOME}/keyring"))?)?;
+    let mut server = Server { host, ceph, report: Report::default(), posted: None, looked: None };
+    let mut failure = None;
+    while setup::is_installed_program() {
+        let now = server.round().err().map(|e| format!("{e:#}"));
+        now.iter().filter(|_| now != failure).for_each(|why| say(Level::Warning, why));
+        failure = now;
+        std::thread::sleep(POLL);
+    }
+    Ok(())
+}

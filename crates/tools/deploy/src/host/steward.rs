@@ -1,0 +1,114 @@
+//! The steward and the mirror daemon beside a monitor, the steward's settings, and the restore of a cloud.
+//!
+//! As with the web page, systemd starts, restarts and stops it with the monitor.
+
+use super::cluster::Ceph;
+use super::system::{self, PATIENCE, ask, exists, give, in_memory, put, run, wait};
+use super::units;
+use crate::package::THIS_PROGRAM;
+use crate::wire::Files;
+use anyhow::Context;
+use deploy_core::Daemon;
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+use steward_core::{Described, Settings, keys};
+use tempfile::NamedTempFile;
+
+const HOME: &str = "/var/lib/loligo/steward";
+pub const MIRROR_HOME: &str = "/var/lib/loligo/mirror";
+/// It has the monitor's key anyway, and the same number on each host, as a store on NFS needs it.
+const SYSTEM_USER: &str = "ceph";
+
+pub fn private_folder(path: &str, user: &str) -> anyhow::Result<()> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path)
+        .with_context(|| format!("cannot create {path}"))?;
+    give(path, user)
+}
+
+/// Runs a unit, with the keyring of its user in its folder.
+fn run_beside(unit: &str, home: &str, keyring: &str) -> anyhow::Result<()> {
+    private_folder(home, SYSTEM_USER)?;
+    if !system::word(format!("{home}/keyring")).is_ok_and(|old| old == keyring.trim()) {
+        run(&["systemctl", "stop", unit])?;
+        put(&format!("{home}/keyring"), keyring, 0o600, SYSTEM_USER)?;
+    }
+    if ask(&["systemctl", "is-enabled", unit]).is_err() {
+        run(&["systemctl", "enable", unit])?;
+    }
+    run(&["systemctl", "start", unit]).map(drop)
+}
+
+pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
+    let (unit, user) = (format!("loligo-mirror@{monitor}.service"), format!("client.rbd-mirror.{monitor}"));
+    if runs {
+        let keyring = Ceph::admin()?.keyring(&user, &["mon", "profile rbd-mirror", "osd", "profile rbd"])?;
+        return run_beside(&unit, MIRROR_HOME, &keyring);
+    }
+    run(&["systemctl", "disable", "--now", &unit])?;
+    Ceph::admin()?.ask(&["auth", "rm", &user])?;
+    Ok(fs::remove_dir_all(MIRROR_HOME)?)
+}
+
+pub fn start(monitor: &str) -> anyhow::Result<()> {
+    let (unit, ceph) = (format!("loligo-steward@{monitor}.service"), Ceph::admin()?);
+    let caps = ["mon", "allow *", "osd", "allow *", "mds", "allow *", "mgr", "allow *"];
+    run_beside(&unit, HOME, &ceph.keyring("client.steward", &caps)?)?;
+    let leads = || ceph.ask(&["config-key", "exists", keys::LEASE]).context("no steward leads yet");
+    wait(PATIENCE, leads).map(drop).with_context(|| format!("see journalctl -u {unit}"))
+}
+
+fn entries(described: &Described, files: &Files) -> anyhow::Result<(Settings, NamedTempFile)> {
+    let entries = described.entries(&|name| files.get(name).cloned()).map_err(anyhow::Error::msg)?;
+    Ok((Settings::read(&entries), in_memory(&serde_json::to_string(&entries)?)?))
+}
+
+pub fn configure(described: &Described, files: &Files) -> anyhow::Result<()> {
+    let (settings, file) = entries(described, files)?;
+    for store in settings.stores.values().filter(|store| store.url.starts_with('/') && !exists(&store.url)) {
+        private_folder(&store.url, SYSTEM_USER)?;
+    }
+    Ceph::admin()?.run_tool("steward", &["configure", &file.path().to_string_lossy()]).map(drop)
+}
+
+pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {
+    let (openrc, key) = (in_memory(openrc)?, in_memory(records_key)?);
+    let flags = [
+        format!("--openrc={}", openrc.path().display()),
+        format!("--records-key-file={}", key.path().display()),
+    ];
+    let ceph = Ceph::admin()?;
+    // The shared address may have moved a moment ago.
+    wait(PATIENCE, || ceph.run_tool("steward", &["join-cloud", &flags[0], &flags[1]])).map(drop)
+}
+
+pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
+    let (_, file) = entries(store, files)?;
+    let path = file.path().to_string_lossy();
+    Ceph::admin()?
+        .run_tool("steward", &Vec::from_iter(["restore", &path].into_iter().chain(from.splitn(2, ':'))))
+        .map(drop)
+}
+
+/// Makes the member's folder, whole or not at all.
+pub fn restore_cloud(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
+    let ((_, file), home) = (entries(store, files)?, units::home(&Daemon::Cloud));
+    let (draft, path) = (format!("{home}.restoring"), file.path().to_string_lossy());
+    if exists(&draft) {
+        fs::remove_dir_all(&draft)?;
+    }
+    private_folder(&draft, "root")?;
+    let records = format!("{draft}/records");
+    let fetch = [THIS_PROGRAM, "steward", "restore", "--records", &records, &path];
+    run(&Vec::from_iter(fetch.into_iter().chain(from.splitn(2, ':'))))?;
+    run(&[THIS_PROGRAM, "cloud", "restore", &records, "--new-password", "--dir", &draft])?;
+    fs::remove_file(records)?;
+    for name in ["openrc", "clouds.yaml"].map(|name| format!("{draft}/{name}")) {
+        put(&name, &(system::word(&name)?.replace(&draft, &home) + "\n"), 0o600, "root")?;
+    }
+    run(&["chown", "-R", "loligo:loligo", &draft])?;
+    system::sync()?;
+    fs::rename(&draft, &home).with_context(|| format!("{home} is in the way: move it aside"))
+}

@@ -1,0 +1,52 @@
+//! `loligo up --steward`: one steward, with a login at the folder's cloud.
+
+use crate::layout::{Layout, STEWARD};
+use crate::process::{self, PATIENCE};
+use anyhow::ensure;
+use runtime::say::{self, Progress};
+use std::time::{Duration, Instant};
+use steward::{Cluster, ClusterArgs};
+
+/// True once an `up` has had `--steward`.
+pub fn is_wanted(layout: &Layout) -> bool {
+    layout.home(STEWARD).is_dir()
+}
+
+async fn join_cloud(layout: &Layout, cluster: &Cluster) -> anyhow::Result<()> {
+    let key = process::this_program()?.args(["cloud", "records-key", "--dir"]).arg(&layout.dir).output()?;
+    ensure!(key.status.success(), "{}", String::from_utf8_lossy(&key.stderr));
+    steward::join_cloud(cluster, &layout.dir.join("openrc"), str::from_utf8(&key.stdout)?).await
+}
+
+/// Starts it unless it runs, and waits until one leads.
+pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> anyhow::Result<()> {
+    let (home, cluster) = (layout.home(STEWARD), ClusterArgs::of(&layout.conf()).connect().await?);
+    // The administrator's password may be another by now.
+    if has_cloud && let Err(e) = join_cloud(layout, &cluster).await {
+        say::aside(&format!("the steward's link to the cloud is as it was: {e:#}"));
+    }
+    std::os::unix::fs::DirBuilderExt::mode(std::fs::DirBuilder::new().recursive(true), 0o700)
+        .create(&home)?;
+    if process::alive(layout, STEWARD).is_none() {
+        process::wait_for_end(layout, STEWARD, PATIENCE);
+        let mut command = process::this_program()?;
+        // It is the only one, and must tell of a lost quorum whichever monitors run.
+        command
+            .args([STEWARD, "run", "--id", "up", "--interval", "1s", "--conf"])
+            .arg(layout.conf())
+            .arg("--dir")
+            .arg(&home);
+        process::start(layout, progress, STEWARD, command)?;
+    }
+    let deadline = Instant::now() + PATIENCE;
+    while !cluster.has_steward().await? {
+        ensure!(
+            !process::gone(layout, STEWARD),
+            "the steward died:\n{}",
+            process::last_words(layout, STEWARD)
+        );
+        ensure!(Instant::now() < deadline, "the steward does not lead after {PATIENCE:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    Ok(())
+}

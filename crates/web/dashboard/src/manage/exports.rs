@@ -1,0 +1,99 @@
+//! iSCSI exports. They lie in a pool, so each change is also written to the cluster's log.
+
+use super::common::{Ceph, Outcome, table};
+use http_core::Fault;
+use iscsi_core::{Credentials, DEFAULT_POOL, Export, Exports, Iqn, Login};
+use rados::{Local, Pool, Rados};
+use runtime::System;
+use web::cloud::{no_page, submit};
+use web::format::escape;
+use web::{Action, Block, Cell, Field, Form, Page, Row, Visit};
+
+pub const URL: &str = "/dashboard/manage/exports";
+
+fn refused(why: impl ToString) -> Fault {
+    Fault::bad_request(why.to_string())
+}
+
+async fn pool(ceph: &Ceph, name: &str) -> Result<Pool<Local>, Fault> {
+    Pool::open(ceph.0.clone(), name)
+        .await
+        .map_err(|e| refused(format!("The pool {name} cannot be opened: {e}")))
+}
+
+async fn add(ceph: &Ceph, exports: &Exports<Local>, form: &Form) -> Result<Page, Fault> {
+    let iqn: Iqn = form.get("iqn").parse().map_err(refused)?;
+    let (of, image) =
+        form.get("image").split_once('/').ok_or_else(|| refused("Name the image as POOL/IMAGE."))?;
+    if exports.get(&iqn).await.map_err(refused)?.is_some_and(|export| !export.logins.is_empty()) {
+        return Err(refused("An export has this IQN."));
+    }
+    let secret = iscsi::new_secret();
+    let chap = Credentials::new(form.get("user"), &secret).map_err(refused)?;
+    ceph.note(format!("the web page exports {:?} as {iqn}", form.get("image"))).await?;
+    let serial = format!("{:016x}{:016x}", System::random_u64(), System::random_u64());
+    exports.add(&iqn, &pool(ceph, of).await?, image, &serial).await.map_err(refused)?;
+    let login = Login { chap, mutual: None, initiator: None, read_only: false };
+    exports.add_login(&iqn, &login).await.map_err(refused)?;
+    let facts = vec![("CHAP user", Cell::code(form.get("user"))), ("Secret", Cell::code(secret))];
+    let page = Page::new(iqn.to_string()).under("iSCSI exports", URL);
+    Ok(page.with(Block::Text("The secret is shown only this once.".into())).with(Block::Facts(facts)))
+}
+
+pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
+    if ceph.0.map().pool_by_name(DEFAULT_POOL).is_none() {
+        let text = "The cluster has no gateway. Give hosts the role iscsi in cluster.toml.";
+        return Ok(Page::new("iSCSI exports").with(Block::Text(text.into())).into());
+    }
+    let exports = &Exports::new(pool(ceph, DEFAULT_POOL).await?);
+    match path {
+        [] => {
+            let map = ceph.0.map();
+            let row = |Export { iqn, image, logins, .. }: Export| {
+                let name = format!("{}/{}", map.pool_name(image.pool).unwrap_or_default(), image.name);
+                let cells = [
+                    Cell::code(iqn.to_string()),
+                    Cell::text(name),
+                    Cell::list(logins.keys().map(Cell::text)),
+                ];
+                Row::new("", cells).action(
+                    Action::link("Remove", format!("{URL}/{}/remove", escape(&iqn.to_string()))).danger(),
+                )
+            };
+            let all = table(
+                "exports",
+                &["Target", "Image", "Logins"],
+                exports.list().await.map_err(refused)?.into_iter().map(row),
+            );
+            let page = Page::new("iSCSI exports")
+                .action(Action::link("Export an image", format!("{URL}/new")).primary());
+            Ok(page.with(all.paged(visit)).into())
+        }
+        ["new"] => {
+            let fields = [
+                Field::text("iqn", "IQN").hint("Such as iqn.2025-01.com.example:one"),
+                Field::text("image", "Image").hint("POOL/IMAGE. The gateways need a right to that pool."),
+                Field::text("user", "CHAP user"),
+            ];
+            let mut form = Form::new(visit, "Export", fields).cancel(URL);
+            if form.is_valid() {
+                match add(ceph, exports, &form).await {
+                    Ok(page) => return Ok(page.into()),
+                    Err(fault) => form = form.refused(&fault),
+                }
+            }
+            Ok(Page::new("Export an image").with(form).into())
+        }
+        [iqn, "remove"] => {
+            let iqn: Iqn = iqn.parse().map_err(refused)?;
+            let question = "Remove this export? Its sessions end, and its image stays.";
+            let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::code(iqn.to_string())]);
+            submit(Page::new("Remove an export"), form.danger().cancel(URL), async |_| {
+                ceph.note(format!("the web page removes the export {iqn}")).await?;
+                exports.remove(&iqn).await.map(|_| URL.to_owned()).map_err(refused)
+            })
+            .await
+        }
+        _ => Err(no_page()),
+    }
+}
