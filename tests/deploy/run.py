@@ -7,7 +7,7 @@ The long form needs the folder of the client library in CLIENT_LIB, the guests' 
 and Debian's kernel in GUEST_KERNEL.
 `released_cloud` needs the program of release 0.2 in RELEASED.
 """
-import importlib, json, re, subprocess, sys, time
+import importlib, json, os, re, subprocess, sys, time
 from pathlib import Path
 import lab
 from lab import LIBRARY, WORK, another_build, boot, prepare_libvirt, sh, shut_down, until, write
@@ -482,6 +482,9 @@ if not set(names) <= set(STORIES):
 names = names or list(STORIES)
 modules = [MODULES[name] for name in names if name in MODULES]
 downloads = [] if IS_SHORT or len(modules) == len(names) else DOWNLOADS
+if "LAB" not in os.environ:
+    for module in modules:
+        getattr(module, "fetch", lambda: None)()
 # A file may name the packages that its hosts install, and say that it needs no compute host.
 lab.enter(downloads + [package for module in modules for package in getattr(module, "DOWNLOADS", [])],
           has_compute_hosts=any(getattr(module, "HAS_COMPUTE_HOSTS", True) for module in modules))

@@ -47,6 +47,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `runs-alone` | holds a promised time: the long tier runs it on an idle machine, with `PATIENCE=1` |
 /// | `boots-guests` | runs `up --cloud`, which fetches a kernel; so does one with libvirt and OpenStack |
 /// | `downloads` | fetches tools, and so has no network of its own |
+/// | `needs-debian: PACKAGE...` | runs what these packages bring |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
 pub struct Script {
     /// Its path below `tests/clients`, without the ending.
@@ -136,7 +137,10 @@ impl Script {
             (self.says("needs-slow-disk"), packages::SLOW_DISK),
             (self.says("needs-power-cuts"), packages::POWER_CUTS),
         ];
-        packages::ensure(&needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().collect::<Vec<_>>())?;
+        let named = self.values("needs-debian").into_iter().flat_map(str::split_whitespace);
+        packages::ensure(
+            &needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().chain(named).collect::<Vec<_>>(),
+        )?;
         let profile = Profile::Dev.unless_chosen()?;
         // (The cloud is ours, also on a stock cluster.)
         let loligo = profile.loligo()?;

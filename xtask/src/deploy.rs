@@ -49,7 +49,12 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
         script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
         script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);
-        if args.is_empty() || args.iter().any(|story| story == "released_cloud") {
+        let is_told = |name: &str| args.is_empty() || args.iter().any(|story| story == name);
+        if is_told("page_disks") {
+            packages::ensure(packages::BROWSER)?;
+            script.env("BROWSER_PYTHON", packages::browser_python()?);
+        }
+        if is_told("released_cloud") {
             let release = releases::find("0.2")?.context("0.2 is no release")?;
             script.env("RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }

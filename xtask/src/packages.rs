@@ -63,7 +63,8 @@ pub const HORIZON: &[&str] = &["openstack-dashboard"];
 pub const BROWSER: &[&str] = &["chromium", "fonts-dejavu-core"];
 
 /// Hosts with systemd and disks, on this machine.
-pub const LAB: &[&str] = &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps"];
+pub const LAB: &[&str] =
+    &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps", "python3-aiosmtpd"];
 
 /// What `loligo up --cloud` installs when it is missing. Tasks install it while they build.
 pub const GUESTS: &[&str] = &[

@@ -78,11 +78,11 @@ class Browser:
 
 
 @contextlib.contextmanager
-def chromium() -> Iterator[Browser]:
+def chromium(**options: bool) -> Iterator[Browser]:
     """It fails at the end if the console had an error."""
     with sync_playwright() as playwright:
         program = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        browser = Browser(program.new_page(viewport=DESK, reduced_motion="reduce", locale="en-GB"))
+        browser = Browser(program.new_page(viewport=DESK, reduced_motion="reduce", locale="en-GB", **options))
         try:
             yield browser
         except Exception:

@@ -5,7 +5,6 @@
 //! `docs/reference/performance.md`, between two marks; what stands around them is written by hand and stays.
 //! A comparison with another program of ours (`--baseline`) is only printed.
 
-mod balancers;
 pub mod cloud;
 mod cold;
 mod erasure;
@@ -19,6 +18,7 @@ mod part;
 mod recovery;
 mod runs;
 pub mod s3;
+mod scripted;
 mod verdict;
 
 use crate::build::{self, Profile};
@@ -361,8 +361,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--filters") {
         return filters::task(args);
     }
-    if util::take_flag(&mut args, "--balancers") {
-        return balancers::task(args);
+    if let Some(one) =
+        scripted::ALL.into_iter().find(|(name, _)| util::take_flag(&mut args, &format!("--{name}")))
+    {
+        return scripted::task(one, args);
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);

@@ -14,11 +14,11 @@ const BUDGETS: &[(&str, usize)] = &[
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
-    ("docs/operate/", 8_625),
-    ("docs/storage/", 4_700),
-    ("docs/cloud/", 8_375),
-    ("docs/reference/", 19_750),
-    ("docs/design/", 19_075),
+    ("docs/operate/", 9_950),
+    ("docs/storage/", 4_950),
+    ("docs/cloud/", 8_700),
+    ("docs/reference/", 20_200),
+    ("docs/design/", 19_975),
     ("docs/develop/", 2_800),
 ];
 

@@ -52,8 +52,9 @@ const RINGS: &[(u8, &[&str])] = &[
     (2, CLOUD),
     (2, &["fs-client", "fs-volumes"]),
     (2, &["iscsi-core", "s3-store", "s3-core"]),
-    (3, &["observer", "web-ops"]),
-    (4, &["dashboard", "s3", "s3-sim"]),
+    (2, &["schedule", "backup-core", "steward-core"]),
+    (3, &["observer", "web-ops", "backup", "cloud-client"]),
+    (4, &["dashboard", "s3", "s3-sim", "steward", "rbd-mirror"]),
     (
         3,
         &[
@@ -135,6 +136,7 @@ const COLUMNS_MAX: usize = 110;
 
 /// Licences that our dependencies may have (checked on `cargo metadata`, offline).
 const LICENCES: &[&str] = &[
+    "0BSD",
     "Apache-2.0",
     "Apache-2.0 WITH LLVM-exception",
     "BSD-2-Clause",

@@ -55,7 +55,7 @@ pub struct Job {
 const CLUSTER: &str =
     "consensus mon osd client tools/loligo tools/up tools/ceph-cli tools/rados-cli tools/rbd-cli";
 /// All others of the program.
-const PROGRAM: &str = "cloud host fs gateway web tools";
+const PROGRAM: &str = "cloud host fs gateway web ops tools";
 
 /// Folders of `crates`, or crates outside it, with the seconds and cores of their unit tests.
 const UNIT: &[(&str, u32, f64)] = &[
@@ -69,6 +69,7 @@ const UNIT: &[(&str, u32, f64)] = &[
     ("cloud", 30, 1.0),
     ("gateway", 5, 1.0),
     ("web", 2, 1.0),
+    ("ops", 10, 1.0),
     ("host", 20, 1.0),
     ("tools", 2, 1.0),
     ("testing", 20, 1.0),
@@ -452,6 +453,7 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("s3", "gateway", "--s3", 420),
         bench("cloud", "cloud host", "--cloud", 120),
         bench("balancers", "host cloud", "--balancers", 150),
+        bench("backups", "ops client", "--backups", 200),
     ])
 }
 

@@ -1,0 +1,78 @@
+"""A mail server that demands STARTTLS and a login, and a webhook under TLS."""
+
+import email
+import email.policy
+import http.server
+import json
+import logging
+import socket
+import ssl
+import subprocess
+import threading
+
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import AuthResult
+
+PASSWORD, HOOK_PATH = "a mail password", "/hook/a-secret-path"
+logging.getLogger("mail.log").setLevel(logging.ERROR)
+
+
+def make_certificate(folder, address):
+    """Writes ca.pem, and public.crt and private.key for the address."""
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 20"
+    lines = f"""{new} -subj /CN=ca -keyout ca.key -out ca.pem
+        {new} -subj /CN=server -CA ca.pem -CAkey ca.key -keyout private.key -out public.crt \
+            -addext subjectAltName=IP:{address} -addext basicConstraints=CA:FALSE"""
+    subprocess.run(["sh", "-ec", lines], cwd=folder, check=True, capture_output=True)
+
+
+class Inbox:
+    def __init__(self, folder, address):
+        self.mails, self.posts, self.read, self.status = [], [], 0, 204
+        make_certificate(folder, address)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(f"{folder}/public.crt", f"{folder}/private.key")
+        with socket.create_server((address, 0)) as free:
+            port = free.getsockname()[1]
+
+        def check(server, session, envelope, mechanism, login):
+            return AuthResult(success=(login.login, login.password) == (b"ops", PASSWORD.encode()), handled=False)
+
+        options = {"tls_context": tls, "require_starttls": True, "authenticator": check, "auth_required": True}
+        Controller(self, address, port, ready_timeout=60, server_hostname="mail", **options).start()
+        inbox = self
+
+        class Hook(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                body, status = json.loads(self.rfile.read(int(self.headers["content-length"]))), inbox.status
+                if status == 204 and self.path == HOOK_PATH:
+                    inbox.posts.append(body)
+                self.send_response(status)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        server = http.server.ThreadingHTTPServer((address, 0), Hook)
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.smtp, self.hook_address = f"smtp://{address}:{port}", f"{address}:{server.server_port}"
+        self.webhook = f"https://{self.hook_address}{HOOK_PATH}"
+
+    async def handle_DATA(self, server, session, envelope):
+        self.mails.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
+        return "250 OK"
+
+    def expect(self, until, *wanted):
+        """The next message came both ways, and has exactly these: `+CODE` is new, and `-CODE` is over."""
+        until(f"a message with {wanted}", lambda: min(len(self.mails), len(self.posts)) > self.read)
+        mail, post = self.mails[self.read], self.posts[self.read]
+        self.read += 1
+        got = [sign + problem["code"] for sign, key in [("+", "problems"), ("-", "resolved")] for problem in post[key]]
+        assert sorted(got) == sorted(wanted), post
+        text = " ".join(mail.get_content().split())
+        assert all(p["message"] in text and p["advice"] in text for p in post["problems"])
+        return post
+
+    def assert_all_read(self):
+        assert len(self.mails) == len(self.posts) == self.read, self.posts[self.read :]

@@ -1,0 +1,72 @@
+"""See manage.sh."""
+
+from browser import TIMEOUT_MS, chromium
+from cluster import ceph, check, loligo, printed_url
+from playwright.sync_api import expect
+
+expect.set_options(timeout=TIMEOUT_MS)
+URL, IQN = printed_url(), "iqn.2025-01.org.example:one"
+
+with chromium() as browser:
+    page, main = browser.page, browser.page.locator("main")
+
+    def log_in(user, key):
+        page.goto(f"{URL}login")
+        browser.submit({"Ceph user": user, "Key": key.strip()})
+
+    print("-- a viewer changes nothing")
+    log_in("viewer", loligo("ceph", "auth", "get-or-create-key", "client.viewer", "mon", "allow r"))
+    browser.go("New pool")
+    browser.submit({"Name": "disks"})
+    expect(main).to_contain_text("has no right")
+    for name in "Disks", "Schedules", "Notifications":
+        browser.go(name)
+        expect(main).to_contain_text("has no right")
+    browser.errors[:] = [error for error in browser.errors if "403" not in error]
+
+    print("-- pools, a file system and an export")
+    log_in("admin", loligo("ceph", "auth", "get-key", "client.admin"))
+    for name in "disks", "iscsi", "disks":
+        browser.go("New pool")
+        browser.submit({"Name": name, "Copies": "2"})
+    expect(main).to_contain_text("A pool has this name")
+    check(browser, "new-pool")
+    assert ceph("osd", "pool", "get", "disks", "size")["size"] == 2
+    assert list(ceph("osd", "pool", "application", "get", "disks")) == ["rbd"]
+    browser.go("New file system")
+    browser.submit({"Name": "files"})
+    browser.sees("tbody", "files")
+    loligo("rbd", "create", "-s", "8M", "disks/one")
+    browser.go("iSCSI exports")
+    browser.click("Export an image")
+    browser.submit({"IQN": IQN, "Image": "disks/one", "CHAP user": "host1"})
+    expect(main).to_contain_text("shown only this once")
+    assert "host1" in loligo("iscsi", "export", "ls")
+    browser.go("iSCSI exports")
+    check(browser, "exports")
+    browser.click("Remove")
+    browser.submit()
+    assert IQN not in loligo("iscsi", "export", "ls")
+
+    print("-- a schedule and a target")
+    browser.go("Schedules")
+    browser.click("Add a schedule")
+    browser.submit({"Name": "nightly", "Job": "snapshot", "Select": "rbd:disks/one", "Time zone": "Mars/Base"})
+    expect(main).to_contain_text("no such timezone")
+    browser.submit({"Time zone": "", "Keep": "daily=7"})
+    browser.click("Run now")
+    browser.sees("tbody", "1 made")
+    check(browser, "schedules")
+    assert "scheduled-nightly" in loligo("rbd", "snap", "ls", "disks/one")
+    browser.go("Notifications")
+    browser.click("Add a webhook")
+    browser.submit({"Name": "chat", "URL": "http://127.0.0.1:1/hidden-path"})
+    assert "chat" in loligo("notify", "list") and "hidden-path" not in page.content()
+    browser.click("Remove")
+    browser.submit()
+    assert "chat" not in loligo("notify", "list")
+
+audit = loligo("ceph", "log", "last", "1000", "debug", "*")
+for words in "osd pool create", "fs volume create", "steward/notify/chat", f"removes the export {IQN}":
+    assert words in audit, words
+assert "hidden-path" not in audit
