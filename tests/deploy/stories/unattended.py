@@ -1,4 +1,4 @@
-"""A cloud tells of its failures by mail and webhook, once each; and `deploy reboot` goes through its hosts under load."""
+"""A cloud tells of its failures by mail and webhook, once each; it gets new secrets; and `deploy reboot` goes through it."""
 
 import sys
 import threading
@@ -25,6 +25,13 @@ ca_file = "inbox.pem"
 
 [notify.chat]
 webhook_file = "webhook"
+ca_file = "inbox.pem"
+
+[openid]
+name = "staff #1"
+issuer = "https://{inbox.hook_address}"
+client_id = "cloud"
+client_secret_file = "mail-password"
 ca_file = "inbox.pem"
 """
 
@@ -53,6 +60,7 @@ def tell_failures(cloud):
     # The lab's disks and processors are small and shared, which is not the cluster's doing.
     admin("for code in MON_DISK_LOW MON_SLOW OSD_SLOW_DISK SLOW_OPS; do ceph health mute $code --sticky; done")
     cloud.apply(is_watched=True)
+    assert cloud.api("GET", "/identity/v3/auth/OS-FEDERATION/openid") == {"name": "staff #1"}
     admin("loligo notify test", "chat: sent", "mail: sent")
     cloud.expect("+TEST")
 
@@ -124,8 +132,18 @@ def reboot(cloud):
     assert all("noout" not in osd["state"] for osd in admin.ceph("osd dump")["osds"])
 
 
+def replace_secrets(cloud):
+    """The steward follows by `apply`, and the agents by themselves."""
+    admin = cloud.admin
+    admin("loligo cloud replace-secret --dir /var/lib/loligo/cloud; loligo tls replace-cas")
+    cloud.apply()
+    admin("loligo tls replace-cas --finish; loligo schedule run records", "1 made")
+    cloud.log_in()
+
+
 def story(lab):
     cloud = Watched(lab)
     tell_failures(cloud)
+    replace_secrets(cloud)
     check_bundle(cloud)
     reboot(cloud)

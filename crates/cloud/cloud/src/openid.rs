@@ -28,11 +28,11 @@ fn cas(provider: &Provider) -> anyhow::Result<Option<String>> {
     provider.ca_file.as_ref().map(read).transpose()
 }
 
-/// Refuses options that no login could pass with.
+/// Refuses options that no login could pass with. A new or restored member may lack the CA's file as yet.
 pub fn check(provider: &Provider) -> anyhow::Result<()> {
     let needed = [provider.issuer.as_str(), &provider.client_id, provider.client_secret.as_str()];
     ensure!(!needed.contains(&""), "it needs issuer, client_id and client_secret");
-    secure_url(&provider.issuer).and(cas(provider)).map(drop)
+    secure_url(&provider.issuer).map(drop)
 }
 
 /// A GET, or with a form a POST. Nothing if the server refuses.

@@ -69,6 +69,9 @@ pub struct Host {
     pub cloud_member: Option<String>,
     /// Its member of the cloud has TLS.
     pub cloud_has_tls: bool,
+    /// An `apply` has given that member single sign-on.
+    #[serde(default)]
+    pub cloud_has_sign_on: bool,
     /// It was told to reboot, and has not yet.
     #[serde(default)]
     pub is_rebooting: bool,

@@ -13,6 +13,7 @@ mod failure;
 pub mod files;
 pub mod initial;
 pub mod layout;
+pub mod openid;
 pub mod places;
 mod plan;
 pub mod reserved;

@@ -132,6 +132,8 @@ pub struct Spec {
     /// Without this table the cloud's backends stay as they are.
     #[serde(default, deserialize_with = "backends::read")]
     pub backends: Option<Backends>,
+    /// Single sign-on.
+    pub openid: Option<crate::openid::OpenId>,
     /// Without this table the cloud's segment ranges stay as they are.
     pub vlan_ranges: Option<VlanRanges>,
     #[serde(default)]
@@ -203,6 +205,7 @@ impl Spec {
         }
         spec.s3.iter().try_for_each(|s3| s3.check(spec.with(Role::S3).count()))?;
         spec.initial.check()?;
+        spec.openid.iter().try_for_each(|openid| openid.check())?;
         spec.vlan_ranges.iter().try_for_each(|ranges| ranges.check(&spec))?;
         if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {
             return Err("a CPU model needs a host with the role \"compute\"".into());
@@ -216,6 +219,7 @@ impl Spec {
             }
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
+            [_, 0, _] if spec.openid.is_some() => Err("openid needs a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.backends.is_some() => {
                 Err("backends need a host with the role \"cloud\"".into())
             }

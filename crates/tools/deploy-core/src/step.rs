@@ -8,6 +8,7 @@ use crate::cpu::CpuChoice;
 use crate::disks::Disks;
 use crate::erasure::{ErasureCode, data_pool};
 use crate::files;
+use crate::openid::OpenId;
 use crate::reserved::Reservation;
 use core::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
@@ -166,6 +167,8 @@ pub enum Step {
     AddMember(String, SocketAddr),
     /// Makes a new member's folder from the join file of this host.
     JoinCloud(String),
+    /// Writes the member's section `[openid]`, or removes it. A change restarts the member.
+    SetSignOn(Option<Box<OpenId>>),
     /// Gives the member the capabilities for the shared address.
     PermitAddress,
     /// Sets the address that moves with the cloud's leader, or removes it.
@@ -235,6 +238,7 @@ impl Step {
             Step::StartIscsi(_) => vec![files::ISCSI.into()],
             Step::StartS3(..) => vec![files::S3.into()],
             Step::ServeDisks(host, true) => vec![files::disk_keyring(host)],
+            Step::SetSignOn(Some(openid)) => openid.files(),
             Step::JoinS3(_) => vec![files::OPENRC.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
@@ -314,6 +318,8 @@ impl fmt::Display for Step {
             Step::DiskUser(host) => write!(f, "make the user for orders for the disks of {host}"),
             Step::ServeDisks(_, true) => write!(f, "take the web page's orders for disks"),
             Step::ServeDisks(_, false) => write!(f, "take no more orders for disks"),
+            Step::SetSignOn(Some(_)) => write!(f, "set up single sign-on"),
+            Step::SetSignOn(None) => write!(f, "end single sign-on"),
             Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),
             Step::ConfigureSteward(_) => write!(f, "set targets, stores and schedules"),
             Step::FetchRecordsKey => write!(f, "fetch the key for the cloud's records"),

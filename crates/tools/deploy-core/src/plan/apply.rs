@@ -34,6 +34,7 @@ impl Planner<'_> {
             // A former cluster's keys are void, but not the files that the operator has brought.
             let named =
                 spec.steward().files().into_iter().chain(spec.backends.iter().flat_map(|all| all.files()));
+            let named = named.chain(spec.openid.iter().flat_map(|openid| openid.files()));
             self.files.extend(named.filter(|file| self.world.files.contains(file)));
         }
         let mut conf = self.conf()?.clone();

@@ -3,7 +3,7 @@
 use super::draft::{Planner, Stage};
 use super::line::Line;
 use crate::backends::Backends;
-use crate::facts::Host;
+use crate::facts::{Host, Package};
 use crate::failure::Failure;
 use crate::files;
 use crate::reserved::{Config, reservation};
@@ -89,6 +89,7 @@ impl<'w> Planner<'w> {
         if let Some(backends) = &spec.backends {
             self.backends(first, backends)?;
         }
+        self.sign_on(spec)?;
         // An `openrc` that lies here may have a newer password than the host's.
         if staying.is_empty() || !self.files.contains(files::OPENRC) {
             self.alone(first, Step::FetchLogin)?;
@@ -110,6 +111,25 @@ impl<'w> Planner<'w> {
         self.agents(spec, &urls.join(","), has_tls)?;
         let choice = spec.cpu().map_err(|e| Failure::new(e.to_string(), "correct the file"))?;
         self.alone(first, Step::ChooseCpu(choice, computes))
+    }
+
+    /// One member at a time. A new one has got the section with its join file, and needs the CA.
+    fn sign_on(&mut self, spec: &Spec) -> Result<(), Failure> {
+        if let Some(file) =
+            spec.openid.iter().flat_map(|openid| openid.files()).find(|file| !self.files.contains(file))
+        {
+            return Err(Failure::new(format!("{file} is missing"), "put it into the working folder"));
+        }
+        if spec.openid.is_none() && !self.world.members().any(|(_, host)| host.cloud_has_sign_on) {
+            return Ok(());
+        }
+        for (name, _) in spec.with(Role::Cloud) {
+            if self.world.host(name)?.package == Package::Other {
+                return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(name));
+            }
+            self.alone(name, Step::SetSignOn(spec.openid.clone().map(Box::new)))?;
+        }
+        Ok(())
     }
 
     fn reserve(&mut self, spec: &Spec, member: &str) -> Result<(), Failure> {

@@ -9,6 +9,7 @@ use crate::wire::{Files, Level};
 use anyhow::Context;
 use cloud_client::Api;
 use deploy_core::erasure::{ErasureCode, data_pool};
+use deploy_core::openid::{self, OpenId};
 use deploy_core::spec::NOVNC;
 use deploy_core::{Daemon, Failure, files};
 use serde_json::json;
@@ -17,6 +18,8 @@ use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use tls::client_files::{CA, CONSOLE_CA};
+
+const OPTIONS: &str = "cloud.conf";
 
 /// A pool that is there stays as it is.
 pub fn make_pool(ceph: &Ceph, pool: &str) -> anyhow::Result<()> {
@@ -99,6 +102,36 @@ pub fn start(at: SocketAddr, tls: Option<bool>, keyrings: &Files) -> anyhow::Res
     DirBuilder::new().recursive(true).mode(0o700).create(home())?;
     give(home(), "loligo")?;
     run_with(&Daemon::Cloud, &format!("--listen={at}{tls}"), None)
+}
+
+/// True if an `apply` has written the section `[openid]`.
+pub fn has_sign_on() -> bool {
+    word(home().join(OPTIONS)).is_ok_and(|text| text.contains(openid::BEGIN))
+}
+
+/// A member that does not start with the new options gets its old ones back. `spare` waits until the others
+/// can do without this one.
+pub fn set_sign_on(
+    wanted: Option<&OpenId>,
+    files: &Files,
+    spare: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let [path, ca] = [OPTIONS, "openid-ca.pem"].map(|name| home().join(name).display().to_string());
+    let file = |name: &String| files.get(name).with_context(|| format!("{name} was not sent"));
+    let mut section = String::new();
+    if let Some(wanted) = wanted {
+        section = wanted.section(file(&wanted.client_secret_file)?, &ca).map_err(anyhow::Error::msg)?;
+        wanted.ca_file.iter().try_for_each(|name| put(&ca, file(name)?, 0o644, "loligo"))?;
+    }
+    let old = if exists(&path) { std::fs::read_to_string(&path)? } else { String::new() };
+    let new = openid::with_section(&old, &section);
+    let start_with =
+        |text: &str| put(&path, text, 0o600, "loligo").and_then(|()| units::restart(&Daemon::Cloud));
+    if new != old {
+        spare()?;
+        start_with(&new).or_else(|e| start_with(&old).and(Err(e)))?;
+    }
+    Ok(())
 }
 
 pub fn login() -> anyhow::Result<Files> {

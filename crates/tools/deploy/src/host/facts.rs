@@ -49,6 +49,7 @@ pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
             .collect::<anyhow::Result<_>>()?,
         cloud_member: members::own_name(),
         cloud_has_tls: cloud::has_tls(),
+        cloud_has_sign_on: cloud::has_sign_on(),
         has_mirror: exists(super::steward::MIRROR_HOME),
         serves_disks: exists(&format!("{}/keyring", super::orders::HOME)),
         is_rebooting: super::reboot::is_pending(),

@@ -75,6 +75,11 @@ pub fn await_spare() -> anyhow::Result<()> {
     })
 }
 
+/// The same, unless the cloud is too small ever to spare one.
+pub fn await_spare_if_any() -> anyhow::Result<()> {
+    if wait(PATIENCE, roles)?.len() < 3 { Ok(()) } else { await_spare() }
+}
+
 /// Removes all members but these.
 pub fn keep(names: &[String]) -> anyhow::Result<()> {
     let all = wait(PATIENCE, roles)?;

@@ -118,6 +118,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::KeepMembers(names) => members::keep(names)?,
         Step::AddMember(host, at) => given = members::add(host, *at)?,
         Step::JoinCloud(host) => members::join(file(&files::join(host))?)?,
+        Step::SetSignOn(wanted) => cloud::set_sign_on(wanted.as_deref(), files, members::await_spare_if_any)?,
         Step::PermitAddress => members::permit_address()?,
         Step::ShareAddress(address) => members::share_address(*address)?,
         Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,

@@ -1,0 +1,90 @@
+//! [`OpenId`]: the table `[openid]`, which becomes that section of each cloud node's `cloud.conf`.
+
+use serde::{Deserialize, Serialize};
+
+/// The lines around what `apply` has written.
+pub const BEGIN: &str = "# From cluster.toml:\n";
+const END: &str = "# End of cluster.toml's part.\n";
+
+/// The fields are the section's options. Both files lie in the working folder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[allow(missing_docs)]
+pub struct OpenId {
+    issuer: String,
+    client_id: String,
+    pub client_secret_file: String,
+    pub ca_file: Option<String>,
+    name: Option<String>,
+    domain: Option<String>,
+    user_claim: Option<String>,
+    groups_claim: Option<String>,
+    scope: Option<String>,
+    #[serde(default)]
+    other_clients: Vec<String>,
+}
+
+impl OpenId {
+    /// The files that it names.
+    pub fn files(&self) -> Vec<String> {
+        [&self.client_secret_file].into_iter().chain(&self.ca_file).cloned().collect()
+    }
+
+    /// Finds all errors that need no file.
+    pub fn check(&self) -> Result<(), String> {
+        if let Some(file) = self.files().iter().find(|file| file.starts_with('.') || file.contains('/')) {
+            return Err(format!("[openid]: {file:?} is no file of this folder"));
+        }
+        if !self.issuer.starts_with("https://") {
+            return Err("[openid]: issuer must begin with https://".into());
+        }
+        self.section("secret", "ca").map(drop)
+    }
+
+    /// The section, with the text of the secret's file, and the path that the CA has on a host.
+    pub fn section(&self, secret: &str, ca: &str) -> Result<String, String> {
+        let others = Some(self.other_clients.join(" ")).filter(|all| !all.is_empty());
+        let options = [
+            ("issuer", Some(&*self.issuer)),
+            ("client_id", Some(&self.client_id)),
+            ("client_secret", Some(secret.trim_start_matches('\u{feff}').trim())),
+            ("ca_file", self.ca_file.as_ref().map(|_| ca)),
+            ("name", self.name.as_deref()),
+            ("domain", self.domain.as_deref()),
+            ("user_claim", self.user_claim.as_deref()),
+            ("groups_claim", self.groups_claim.as_deref()),
+            ("scope", self.scope.as_deref()),
+            ("other_clients", others.as_deref()),
+        ];
+        let line = |(key, value): (&str, &str)| match value.is_empty() || value.contains(char::is_control) {
+            true => Err(format!("[openid]: {key} is not one line of text")),
+            false => Ok(format!("{key} = \"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\""))),
+        };
+        let lines = options.into_iter().filter_map(|(key, value)| Some((key, value?))).map(line);
+        Ok(format!("{BEGIN}[openid]\n{}{END}", lines.collect::<Result<String, _>>()?))
+    }
+}
+
+/// A `cloud.conf` with a [`OpenId::section`] at its end, or an empty one, in place of the last.
+pub fn with_section(conf: &str, section: &str) -> String {
+    let parts = conf.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
+    let own = parts.map_or(conf.to_owned(), |(before, after)| [before, after].concat());
+    let needs_end = !own.is_empty() && !own.ends_with('\n') && !section.is_empty();
+    [own.as_str(), if needs_end { "\n" } else { "" }, section].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_section_comes_and_goes_without_a_trace_and_its_secret_stays_one_value() {
+        let table = "issuer = 'https://i'\nclient_id = 'c'\nclient_secret_file = 's'";
+        let table: OpenId = toml::from_str(table).unwrap();
+        let (section, own) = (table.section("a#\"\\b\r\n", "").unwrap(), "[token]\nexpiration = 60\n");
+        assert!(section.contains(r##"client_secret = "a#\"\\b""##), "{section}");
+        let conf = with_section(own.trim(), &section);
+        assert_eq!((with_section(&conf, &section), with_section(&conf, "")), (conf, own.to_owned()));
+        assert!(table.section("a\n[token]", "").is_err());
+    }
+}
