@@ -20,6 +20,11 @@ def expect(*wanted):
     return inbox.expect(until, *wanted)
 
 
+def await_noted():
+    """A message that is sent, and not yet noted as such, comes again after a failover."""
+    until("it is noted as sent", lambda: not ceph("config-key", "get", "steward/state")["ledger"]["outbox"])
+
+
 def scrape(**log):
     health = {"critical_warning": 0, "percentage_used": 3, "media_errors": 0} | log
     report = {"serial_number": "S123", "smart_status": {"passed": True}, "nvme_smart_health_information_log": health}
@@ -50,8 +55,7 @@ say("an OSD dies")
 kill("osd.1")
 assert expect("+OSD_DOWN")["problems"][0]["subject"] == "osd.1"
 if IS_LONG:
-    # A leader that dies between sending and noting that has the message sent again.
-    until("it is noted as sent", lambda: not ceph("config-key", "get", "steward/state")["ledger"]["outbox"])
+    await_noted()
     first = leader()
     stewards[first].kill()
     until("another steward leads", lambda: leader() != first)
@@ -123,6 +127,7 @@ if IS_LONG:
     expect("-OSDMAP_FLAGS")
 
     say("two monitors die")
+    await_noted()
     loligo("ceph", "health", "mute", "MON_DOWN", "--sticky")
     kill("mon.a")
     kill("mon.c")

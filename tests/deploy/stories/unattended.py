@@ -86,6 +86,8 @@ def tell_failures(cloud):
     admin("loligo schedule run records", "1 made")
     cloud.expect("-BACKUP_FAILED")
 
+    # A message that is sent, and not yet noted as such, would come again.
+    until("it is noted", lambda: not admin.ceph("config-key get steward/state")["ledger"]["outbox"])
     for host in admin, second:
         host.kill(f"ceph-mon@{host.name}")
     cloud.expect("+MON_QUORUM_LOST")
