@@ -323,7 +323,7 @@ impl fmt::Display for Step {
             Step::SetMirror(_, runs) => write!(f, "{} the mirror daemon", if *runs { "run" } else { "stop" }),
             Step::ConfigureSteward(_) => write!(f, "set targets, stores and schedules"),
             Step::FetchRecordsKey => write!(f, "fetch the key for the cloud's records"),
-            Step::LinkSteward => write!(f, "let the steward into the cloud"),
+            Step::LinkSteward => write!(f, "give the steward its login to the cloud"),
             Step::RestoreDisks(_, from) => write!(f, "restore the cloud's disks from {from}"),
             Step::RestoreCloud(_, from) => write!(f, "restore the cloud's records from {from}"),
             Step::DrainHost(host) => write!(f, "drain {host}"),
