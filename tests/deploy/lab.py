@@ -88,12 +88,28 @@ def build_compute_root():
     write(stamp, COMPUTE_PACKAGES)
 
 
-def enter(downloads, has_compute_hosts):
+def build_other_root(suite):
+    """The files of all hosts of another release of Debian. They have libvirt and QEMU, and the first root's keys."""
+    root = HOME / f"{suite}-root"
+    if (root / "etc/lab").exists():
+        return
+    packages = ",".join([PACKAGES, "swtpm-tools", *COMPUTE_PACKAGES.split()])
+    sh(f"""rm -rf --one-file-system {root}; mmdebstrap --variant=minbase --include={packages} {suite} {root} {mirror()}
+        cd {COMPUTE_ROOT}; cp -a --parents root/.ssh root/my-cluster etc/ssh/ssh_host_* etc/machine-id etc/systemd/network \\
+            etc/systemd/system/systemd-udevd*.d etc/libvirt/qemu.conf {root}
+        cd {root}; rm -f var/lib/dbus/machine-id; chroot . systemctl enable systemd-networkd
+        chroot . systemctl mask timers.target getty.target systemd-logind systemd-networkd-wait-online e2scrub_reap""")
+    write(root / "etc/lab", "")
+
+
+def enter(downloads, has_compute_hosts, suites=()):
     """Starts this program again inside the lab's namespaces."""
     if "LAB" not in os.environ:
         build_root(downloads)
         if has_compute_hosts:
             build_compute_root()
+        for suite in suites:
+            build_other_root(suite)
         os.environ["LAB"] = f"loligo-lab-{os.getpid()}"
         os.execvp("unshare", ["unshare", "-m", "-n", "-p", "-f", "--kill-child", "--mount-proc", sys.executable, "-B", *sys.argv])
     sh(f"""mount -t tmpfs lab /run; ip link set lo up
@@ -116,9 +132,10 @@ class Disk:
 
 
 class Host:
-    def __init__(self, name):
+    def __init__(self, name, suite=None):
         self.name, self.dir, self.process = name, WORK / name, None
         self.root, self.is_compute = self.dir / "root", name.startswith("compute")
+        self.files = HOME / f"{suite}-root" if suite else COMPUTE_ROOT if self.is_compute else ROOT
         # The lab's end of each cable, and its bridge.
         self.cables = {f"vb-{name}": "lab0"} | ({f"vp-{name}": "lab1"} if self.is_compute else {})
         sh(f"mkdir -p {self.root} {self.dir}/fs")
@@ -148,7 +165,7 @@ class Host:
 
     def mount(self):
         sh(f"""cd {self.dir}; mount {self.system.node} fs; mkdir -p fs/up fs/work
-            mount -t overlay lab -o lowerdir={COMPUTE_ROOT if self.is_compute else ROOT},upperdir=fs/up,workdir=fs/work root""")
+            mount -t overlay lab -o lowerdir={self.files},upperdir=fs/up,workdir=fs/work root""")
 
     def power_on(self):
         # Events of all disks reach all hosts. Each makes nodes for its own only.
@@ -253,8 +270,8 @@ def another_build(name):
 class Lab:
     """Bare hosts. Each sees the program in /lab/bin, as an operator has it after a download."""
 
-    def __init__(self, program):
-        self.hosts = []
+    def __init__(self, program, suite=None):
+        self.hosts, self.suite = [], suite
         sh(f"mkdir -p {WORK}; mount --make-shared -t tmpfs lab {WORK}; mkdir -p {WORK}/shared/bin; ln -s loligo {WORK}/shared/bin/ceph-deploy")
         shutil.copy(program, WORK / "shared/bin/loligo")
 
@@ -263,7 +280,7 @@ class Lab:
         sh(f'mkdir -p {LIBRARY.parent}; strip -o {LIBRARY} "${{CLIENT_LIB:?}}/{LIBRARY.name}"')
 
     def add(self, *names):
-        new = [Host(name) for name in names]
+        new = [Host(name, self.suite) for name in names]
         self.hosts += new
         boot(*new)
         return new

@@ -5,6 +5,7 @@ The short form installs nothing from Debian on the hosts, so it has no stock MDS
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, the guests' disk in GUEST_DISK,
 and Debian's kernel in GUEST_KERNEL.
+`debian13` needs an apt repository in REPOSITORY.
 `released_cloud` needs the program of release 0.2 in RELEASED.
 """
 import importlib, json, os, re, subprocess, sys, time
@@ -485,15 +486,16 @@ downloads = [] if IS_SHORT or len(modules) == len(names) else DOWNLOADS
 if "LAB" not in os.environ:
     for module in modules:
         getattr(module, "fetch", lambda: None)()
-# A file may name the packages that its hosts install, and say that it needs no compute host.
+# A file may name the packages that its hosts install, another release of Debian for them, and that it needs no compute host.
 lab.enter(downloads + [package for module in modules for package in getattr(module, "DOWNLOADS", [])],
-          has_compute_hosts=any(getattr(module, "HAS_COMPUTE_HOSTS", True) for module in modules))
+          has_compute_hosts=any(getattr(module, "HAS_COMPUTE_HOSTS", True) for module in modules),
+          suites={module.SUITE for module in modules if hasattr(module, "SUITE")})
 failed = []
 for name in names:
     print(f"== {name}{' (short form)' * IS_SHORT}", flush=True)
     began = time.monotonic()
     try:
-        with lab.Lab(program) as hosts:
+        with lab.Lab(program, getattr(MODULES.get(name), "SUITE", None)) as hosts:
             STORIES[name](hosts)
         print(f"ok after {time.monotonic() - began:.0f} s", flush=True)
     except AssertionError:

@@ -48,6 +48,8 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `boots-guests` | runs `up --cloud`, which fetches a kernel; so does one with libvirt and OpenStack |
 /// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-debian: PACKAGE...` | runs what these packages bring |
+/// | `needs-debian-13` | enters `$DEBIAN_13`, a root with its Ceph; `$XTASK` is this program |
+/// | `needs-guest-disk` | boots the demo's disk, `$GUEST_DISK` |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
 pub struct Script {
     /// Its path below `tests/clients`, without the ending.
@@ -150,6 +152,12 @@ impl Script {
         }
         if self.says("needs-kernel") {
             variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
+        }
+        if self.says("needs-debian-13") {
+            variables.extend([("DEBIAN_13", packages::debian_13()?), ("XTASK", std::env::current_exe()?)]);
+        }
+        if self.says("needs-guest-disk") {
+            variables.push(("GUEST_DISK", crate::guest::build("guest")?));
         }
         if self.says("needs-browser") {
             variables.push(("BROWSER_PYTHON", packages::browser_python()?));

@@ -1,6 +1,6 @@
 //! `cargo xtask package` and `cargo xtask deploy`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{build, client_lib, guest, packages, releases, util};
+use crate::{build, client_lib, guest, packages, releases, repository, util};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -23,16 +23,22 @@ pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> 
     Ok(util::root().join(String::from_utf8(out.stdout)?.trim()))
 }
 
-/// Builds `target/package/loligo_VERSION_ARCH.deb`, with the program and the client library.
+/// Builds `target/package/loligo_VERSION_ARCH.deb`, with the program and the client library, and its repository.
 pub fn package(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let program = util::take_value(&mut args, "--loligo")?;
     let library = util::take_value(&mut args, "--client-lib")?;
-    anyhow::ensure!(args.is_empty(), "usage: cargo xtask package [--loligo BINARY] [--client-lib FOLDER]");
+    let key = util::take_value(&mut args, "--sign-key")?;
+    anyhow::ensure!(
+        args.is_empty(),
+        "usage: cargo xtask package [--loligo BINARY] [--client-lib FOLDER] [--sign-key ID]"
+    );
     // (The library first: its build links the program side by side with it.)
     let library = library.map_or_else(|| client_lib::build(client_lib::Profile::Dist), |at| Ok(at.into()))?;
     let program = program.map_or_else(|| build::Profile::Dist.loligo(), |path| Ok(path.into()))?;
-    println!("{}", build_package(&program, &library)?.display());
+    let package = build_package(&program, &library)?;
+    eprintln!("the apt repository is {}", repository::build(&package, key.as_deref())?.display());
+    println!("{}", package.display());
     Ok(())
 }
 
@@ -46,10 +52,15 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
     let mut script = Command::new("/usr/bin/python3");
     if !args.iter().any(|arg| arg == "--short") {
-        script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
+        let library = client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?;
+        script.env("CLIENT_LIB", &library);
         script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);
         let is_told = |name: &str| args.is_empty() || args.iter().any(|story| story == name);
+        if is_told("debian13") {
+            packages::ensure(&["tpm2-tools"])?;
+            script.env("REPOSITORY", repository::build(&build_package(&program, &library)?, None)?);
+        }
         if is_told("page_disks") {
             packages::ensure(packages::BROWSER)?;
             script.env("BROWSER_PYTHON", packages::browser_python()?);

@@ -18,6 +18,7 @@ mod packages;
 mod page;
 mod release;
 mod releases;
+mod repository;
 mod scale;
 mod sim;
 mod test;
@@ -66,7 +67,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --filters | --recovery | --fs | --iscsi | --s3 | --balancers | --backups",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --filters | --recovery | --fs | --iscsi | --s3 | --balancers | --backups | --import",
         run: bench::task,
     },
     Task {
@@ -84,7 +85,11 @@ const TASKS: &[Task] = &[
         about: "a whole cluster from one seed, with faults [--quorum|--cloud|--fs|--s3] [--seeds N] [--seed S --trace]",
         run: sim::task,
     },
-    Task { name: "package", about: "the Debian package, in target/package", run: deploy::package },
+    Task {
+        name: "package",
+        about: "the Debian package and a signed apt repository, in target/package [--sign-key ID]",
+        run: deploy::package,
+    },
     Task {
         name: "deploy",
         about: "deployments on hosts with systemd, sshd and disks [story...] [--short]",

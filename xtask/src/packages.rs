@@ -83,6 +83,7 @@ pub const GUESTS: &[&str] = &[
     "cpio",
     "kmod",
     "dropbear-bin",
+    "swtpm-tools",
 ];
 
 /// Small tools of the client scripts, which cannot reach apt from a network of their own.
@@ -145,7 +146,12 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     let query =
         Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"]).output();
     let known = query.map(|out| String::from_utf8_lossy(&out.stdout).into_owned()).unwrap_or_default();
-    let missing: Vec<&str> = packages.iter().copied().filter(|p| !is_installed(&known, p)).collect();
+    // The versions are Debian 12's, which must win over its backports.
+    let is_debian_12 =
+        fs::read_to_string("/etc/debian_version").is_ok_and(|version| version.starts_with("12"));
+    let packages =
+        packages.iter().map(|spec| if is_debian_12 { spec } else { spec.split('=').next().unwrap_or(spec) });
+    let missing: Vec<&str> = packages.filter(|p| !is_installed(&known, p)).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -172,6 +178,7 @@ const UNPACK_KERNEL: &str = r#"apt-get -qq update
 kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
 apt-get -qq download "$kernel" busybox-static open-iscsi libopeniscsiusr libisns0
 for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done
+for folder in bin lib sbin; do [ -e $folder ] || ln -s usr/$folder .; done
 depmod -b . "$(ls lib/modules)""#;
 
 /// Python environments for tools that Debian lacks, or has only in old releases. Ansible's `openstack.cloud`
@@ -228,6 +235,25 @@ pub fn guest_kernel() -> anyhow::Result<PathBuf> {
             Duration::from_secs(600),
         )?;
         fs::rename(&partial, &folder)?;
+    }
+    Ok(folder)
+}
+
+const BUILD_DEBIAN_13: &str = r#"mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | head -n 1)
+mmdebstrap --variant=minbase --include=ceph-common,ceph-mon,ceph-osd,ceph-base,procps trixie "$0" $mirror"#;
+
+/// A root of Debian 13 with its Ceph. It is made once.
+pub fn debian_13() -> anyhow::Result<PathBuf> {
+    let folder = util::root().join("target/debian-13");
+    if !folder.exists() {
+        ensure(LAB)?;
+        let partial = folder.with_extension(format!("{}", std::process::id()));
+        util::run_limited(
+            Command::new("sh").args(["-ec", BUILD_DEBIAN_13]).arg(&partial),
+            Duration::from_secs(1200),
+        )?;
+        // Another job may have been faster.
+        fs::rename(&partial, &folder).or_else(|_| fs::remove_dir_all(&partial))?;
     }
     Ok(folder)
 }

@@ -11,7 +11,11 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 /// Each name, with the packages of its load and its peer.
-pub const ALL: [(&str, &[&str]); 2] = [("balancers", &["wrk"]), ("backups", &["restic", "ceph-common"])];
+pub const ALL: [(&str, &[&str]); 3] = [
+    ("balancers", &["wrk"]),
+    ("backups", &["restic", "ceph-common"]),
+    ("import", &["python3-bcrypt", "python3-rados"]),
+];
 
 /// The task. With `--loligo` it measures that program, and writes no page.
 pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Result<()> {

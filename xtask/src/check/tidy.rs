@@ -52,9 +52,9 @@ const RINGS: &[(u8, &[&str])] = &[
     (2, CLOUD),
     (2, &["fs-client", "fs-volumes"]),
     (2, &["iscsi-core", "s3-store", "s3-core"]),
-    (2, &["schedule", "backup-core", "steward-core"]),
+    (2, &["schedule", "backup-core", "steward-core", "import-core"]),
     (3, &["observer", "web-ops", "backup", "cloud-client"]),
-    (4, &["dashboard", "s3", "s3-sim", "steward", "rbd-mirror"]),
+    (4, &["dashboard", "s3", "s3-sim", "steward", "rbd-mirror", "import"]),
     (
         3,
         &[
@@ -102,6 +102,7 @@ const CLOUD: &[&str] = &[
     "cloud-proxies",
     "cloud-compute",
     "cloud-placement",
+    "cloud-import",
     "cloud-core",
 ];
 

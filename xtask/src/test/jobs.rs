@@ -454,6 +454,7 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("cloud", "cloud host", "--cloud", 120),
         bench("balancers", "host cloud", "--balancers", 150),
         bench("backups", "ops client", "--backups", 200),
+        bench("import", "tools cloud", "--import", 120),
     ])
 }
 

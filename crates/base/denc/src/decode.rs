@@ -28,6 +28,16 @@ pub enum DencError {
         /// Newest version this decoder knows.
         known: u8,
     },
+    /// A struct has fields of a later release that a reader must not skip.
+    #[error("{what} has version {version}, whose additions this program does not know (it reads {known})")]
+    TooNew {
+        /// Type that was being read.
+        what: &'static str,
+        /// Version the writer used.
+        version: u8,
+        /// Newest version this decoder knows.
+        known: u8,
+    },
     /// A struct is older than the oldest version that this decoder reads.
     #[error("{what}: struct version {version} is older than {oldest}, the oldest one understood")]
     TooOld {
@@ -248,6 +258,14 @@ impl<'a> Decoder<'a> {
             return Err(DencError::Incompatible { what, version, compat, known });
         }
         Ok((version, self.sub(what)?))
+    }
+
+    /// As [`Decoder::open`], for a struct whose later fields may change what the earlier ones mean.
+    pub fn open_known(&mut self, what: &'static str, known: u8) -> Result<(u8, Decoder<'a>), DencError> {
+        match self.open(what, known)? {
+            (version, _) if version > known => Err(DencError::TooNew { what, version, known }),
+            opened => Ok(opened),
+        }
     }
 
     /// Reads a u32 length and returns a cursor bounded to that many bytes; this cursor moves behind them.

@@ -668,7 +668,7 @@ impl PgPool {
 impl Decode for PgPool {
     const MIN_SIZE: usize = 200;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (v, mut d) = d.open("pg_pool_t", 30)?;
+        let (v, mut d) = d.open_known("pg_pool_t", 30)?;
         if v < 24 {
             return Err(DencError::TooOld { what: "pg_pool_t", version: v, oldest: 24 });
         }

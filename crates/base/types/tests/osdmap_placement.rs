@@ -215,3 +215,21 @@ fn truncated_and_spoiled_maps_are_errors_not_panics() {
         }
     }
 }
+
+#[test]
+fn an_upmapped_primary_changes_places_with_the_first_osd() {
+    let map = random_map(1);
+    let pgs = map.pools.iter().filter(|(_, pool)| pool.can_shift_osds()).map(|(id, _)| PgId::new(id.0, 0));
+    let (pg, mut osds) =
+        pgs.map(|pg| (pg, map.pg_to_raw_upmap(pg))).find(|(_, osds)| osds.len() > 1).unwrap();
+    let features = denc::Features(types::features::SUPPORTED);
+    let mut inc = OsdMapIncremental::after(&map, Utime::ZERO);
+    inc.new_pg_upmap_primary.insert(pg, osds[1]);
+    let next = map.with_incremental(&denc::from_bytes(&denc::to_bytes(&inc, features)).unwrap()).unwrap();
+    let next: OsdMap = denc::from_bytes(&next.to_bytes(features)).unwrap();
+    osds.swap(0, 1);
+    assert_eq!(next.pg_to_raw_upmap(pg), osds);
+    let mut inc = OsdMapIncremental::after(&next, Utime::ZERO);
+    inc.old_pg_upmap_primary.insert(pg);
+    assert_eq!(next.with_incremental(&inc).unwrap().pg_to_raw_upmap(pg), map.pg_to_raw_upmap(pg));
+}

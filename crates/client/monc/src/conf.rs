@@ -12,6 +12,9 @@ use types::{AddrType, AddrVec, EntityAddr};
 /// Why the monitors cannot be reached by this configuration.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 pub enum ConfError {
+    /// The cluster's OSDMap has a part that bears on placement, and that this client does not know.
+    #[error("this client cannot follow the cluster's OSDMap: {0}")]
+    Unsupported(String),
     /// Nothing names a monitor.
     #[error("no monitors: mon_host is not set (DNS SRV records are not looked up)")]
     NoMonHost,

@@ -69,6 +69,8 @@ pub struct Client {
     pub(crate) mon_asks: BTreeMap<u64, MonAsk>,
     /// Epochs that are waited for.
     awaited: Vec<(AskId, Epoch)>,
+    /// Why the cluster's newest map cannot be followed. Meanwhile requests fail.
+    refusal: Option<String>,
     mon_open: bool,
     wants_map: bool,
     subscribed: Utime,
@@ -92,6 +94,7 @@ impl Client {
             sessions: Sessions::default(),
             mon_asks: BTreeMap::new(),
             awaited: Vec::new(),
+            refusal: None,
             mon_open: false,
             wants_map: true,
             subscribed: Utime::ZERO,
@@ -105,6 +108,10 @@ impl Client {
     /// The newest map that came; epoch 0 before the first.
     pub fn map(&self) -> &Arc<OsdMap> {
         &self.places.map
+    }
+    /// The part of the cluster's map that this client cannot follow, if there is one.
+    pub fn refusal(&self) -> Option<&str> {
+        self.refusal.as_deref()
     }
     /// Requests without an answer, as text: what, where to, how often.
     pub fn requests(&self) -> impl Iterator<Item = String> {
@@ -234,9 +241,9 @@ impl Client {
 
     fn tell_of_map(&mut self) {
         let epoch = self.map().epoch;
-        let out = &mut self.out;
+        let (out, may_come) = (&mut self.out, self.refusal.is_none());
         self.awaited.retain(|(id, wanted)| {
-            let waits = epoch < *wanted;
+            let waits = may_come && epoch < *wanted;
             if !waits {
                 out.push(Effect::Answered(*id, Answer::default()));
             }
@@ -250,7 +257,14 @@ impl Client {
         // last one.
         let mut moved = BTreeSet::new();
         while self.map().epoch < last {
-            match self.places.follow(m)? {
+            let step = match self.places.follow(m) {
+                Err(e @ DencError::TooNew { .. }) => {
+                    self.refuse(Some(e.to_string()));
+                    return Ok(());
+                }
+                step => step?,
+            };
+            match step {
                 Step::Next => {
                     self.counts.next_maps += 1;
                     moved.extend(self.moved());
@@ -271,6 +285,7 @@ impl Client {
             return Ok(());
         }
         let map = self.map().clone();
+        self.refuse(map.unsupported());
         for osd in self.sessions.outdated(|o| map.addrs(o).filter(|_| map.is_up(o)).cloned()) {
             self.sessions.close(osd, &mut self.out);
         }
@@ -278,6 +293,19 @@ impl Client {
         self.follow_watches();
         self.tell_of_map();
         Ok(())
+    }
+
+    /// A request to the wrong OSD is dropped without a word, so with such a map all of them fail.
+    fn refuse(&mut self, refusal: Option<String>) {
+        if self.refusal == refusal {
+            return;
+        }
+        self.refusal = refusal;
+        if let Some(why) = &self.refusal {
+            self.out.push(Effect::Malformed(format!("the OSDMap: {why}")));
+            self.send_again(&self.requests.keys().copied().collect());
+            self.tell_of_map();
+        }
     }
 
     /// Requests that the map places elsewhere than where they went. An OSD also drops those that it cannot
@@ -332,6 +360,9 @@ impl Client {
     fn send(&mut self, tid: u64) {
         let Some(r) = self.requests.get_mut(&tid) else { return };
         r.sent = None;
+        if self.refusal.is_some() {
+            return self.fail(tid, Errno::EOPNOTSUPP);
+        }
         if self.places.map.epoch == Epoch(0) {
             return;
         }

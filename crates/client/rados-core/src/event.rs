@@ -137,6 +137,6 @@ pub enum Effect {
     },
     /// A watch broke: notifies may have been missed. The errno says why.
     WatchLost(AskId, i32),
-    /// A daemon sent what no correct one sends. Its session ends.
+    /// A daemon sent what no correct one sends, and its session ends; or a map that cannot be followed.
     Malformed(String),
 }

@@ -395,3 +395,33 @@ fn a_backoff_ends_with_its_pg() {
     t.resize(&[(1, 1), (2, 2)]);
     assert_eq!(t.sent.len(), 1);
 }
+
+#[test]
+fn a_map_that_would_misplace_objects_fails_requests_by_name_until_it_is_mended() {
+    let mut t = Test::new(&map(1, &[0, 1]));
+    t.ask(1, OsdFlags::READ);
+    let mut later = map(2, &[0, 1]);
+    let rule = crush::Rule { ruleset: 0, kind: 5, min_size: 1, max_size: 100, steps: Vec::new() };
+    Arc::make_mut(&mut later.crush).rules = vec![Some(rule)];
+    t.map(&later);
+    assert!(t.client.refusal().unwrap().contains("MSR rule"));
+    t.ask(2, OsdFlags::READ);
+    let results: Vec<_> = t.answers().into_iter().map(|(id, answer)| (id, answer.result)).collect();
+    assert_eq!(results, [1, 2].map(|id| (id, Errno::EOPNOTSUPP.negated())));
+    t.map(&map(3, &[2, 1]));
+    t.ask(3, OsdFlags::READ);
+    assert_eq!(t.last(), OsdId(2));
+}
+
+#[test]
+fn a_later_version_of_the_map_is_refused_not_read_in_part() {
+    let mut t = Test::new(&map(1, &[0, 1]));
+    t.ask(1, OsdFlags::READ);
+    let mut bytes = map(2, &[0, 1]).to_bytes(FEATURES).to_vec();
+    // The version of the clients' part follows the wrapper's head.
+    bytes[6] = 11;
+    let m = MOsdMap { maps: [(Epoch(2), bytes.into())].into(), ..MOsdMap::default() };
+    t.event(Event::Mon(Message::new(&m, FEATURES)));
+    assert!(t.client.refusal().unwrap().contains("OSDMap client part has version 11"));
+    assert_eq!(t.answers()[0].1.result, Errno::EOPNOTSUPP.negated());
+}

@@ -39,7 +39,7 @@ pub enum ConnectError {
     /// The configuration does not lead to a cluster.
     #[error(transparent)]
     Conf(#[from] ConfError),
-    /// It names no monitors.
+    /// It names no monitors, or those of a cluster that this client cannot use.
     #[error(transparent)]
     Monitors(#[from] monc::conf::ConfError),
     /// The monitors know no such user, or the key is another one.
@@ -57,6 +57,7 @@ impl ConnectError {
     /// The number that stock's library answers.
     pub fn errno(&self) -> Errno {
         match self {
+            ConnectError::Monitors(monc::conf::ConfError::Unsupported(_)) => Errno::EOPNOTSUPP,
             ConnectError::Conf(_) | ConnectError::Monitors(_) => Errno::ENOENT,
             ConnectError::Denied(_) => Errno::EACCES,
             ConnectError::TimedOut(_) => Errno::ETIMEDOUT,
@@ -446,7 +447,10 @@ impl Local {
         let local = Local(Rc::new(Owned { shell, tasks: [ticker, ender] }));
         let limit = conf.config().timeout("client_mount_timeout").unwrap_or(Duration::MAX);
         match tokio::time::timeout(limit, local.ready()).await {
-            Ok(true) => Ok(local),
+            Ok(true) => {
+                let refusal = local.0.shell.core.borrow().refusal().map(str::to_owned);
+                refusal.map_or(Ok(local), |why| Err(monc::conf::ConfError::Unsupported(why).into()))
+            }
             Ok(false) => Err(missing_keyring.map_or(ConnectError::Denied(conf.name.to_string()), Into::into)),
             Err(_) => Err(ConnectError::TimedOut(limit)),
         }

@@ -30,6 +30,7 @@ pub mod compute;
 mod containers;
 pub mod identity;
 pub mod image;
+pub mod import;
 mod links;
 mod macros;
 pub mod network;

@@ -99,6 +99,8 @@ macro_rules! choice {
 
         impl $name {
             const SPELLINGS: &[&str] = &[$($word, $($other,)*)*];
+            /// All, in the order of their declaration.
+            pub const ALL: &[$name] = &[$($name::$variant,)*];
 
             /// Its word on the wire.
             pub fn as_str(self) -> &'static str {

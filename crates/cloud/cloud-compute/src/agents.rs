@@ -112,6 +112,7 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
             ..guest::metadata(state, s)
         },
         migration: None,
+        tpm_state: None,
     }
 }
 

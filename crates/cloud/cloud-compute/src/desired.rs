@@ -33,6 +33,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         ports: Vec::new(),
         guest: Guest::default(),
         migration: None,
+        tpm_state: None,
     }
 }
 
@@ -53,7 +54,11 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
         let is_clear = all.leftovers.get(&Leftover::key_of(host, &s.id)).is_none();
         let is_withheld = all.is_fenced(host) || all.holds.get(&s.id).is_some();
         (is_here && is_clear && !is_withheld).then(|| {
-            let mut server = host_state::Server { migration, ..agents::wanted(state, s) };
+            let mut server = host_state::Server {
+                migration,
+                tpm_state: crate::tpm::of(state, s),
+                ..agents::wanted(state, s)
+            };
             cpu::customize(&mut server.hardware, custom_cpu.as_ref());
             logins::add_sources(state, s, host, &mut server.disks);
             server

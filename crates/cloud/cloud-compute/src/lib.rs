@@ -12,6 +12,7 @@
 //!   records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
 //! - `fence`: what happens to a host that fails. `evacuate`: and to its servers.
 //! - `desired`: what a host should have. `agents`: what it reports.
+//! - [`adopt`]: servers of another cloud. `tpm`: the state of guests' TPMs.
 //! - `tls`: the settings of TLS, and what agents need of them.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
@@ -22,6 +23,7 @@
 
 mod action_steps;
 mod actions;
+pub mod adopt;
 mod agents;
 mod aggregates;
 mod attach;
@@ -72,6 +74,7 @@ mod snapshots;
 mod steward;
 mod tasks;
 mod tls;
+mod tpm;
 mod usage;
 mod versions;
 mod view;

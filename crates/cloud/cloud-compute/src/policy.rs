@@ -161,6 +161,7 @@ mod tests {
             "/agents/{host}/questions",
             "/agents/{host}/ceph-addresses",
             "/agents/{host}/password",
+            "/agents/{host}/tpm",
             "/agents/{host}/ca-proof",
             "/agents/{host}/console-certificate",
         ];

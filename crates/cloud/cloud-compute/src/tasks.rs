@@ -48,6 +48,7 @@ pub fn begin(
         None => {}
     }
     if then != Some(VmState::Deleted) {
+        first.extend(crate::adopt::first_step(state, &s, &steps));
         first.extend(end_of_rescue(&s, &steps, then));
         let task_state = steps.first().map_or(TaskState::Hidden, |(task_state, _)| *task_state);
         steps.splice(..0, first.into_iter().map(|step| (task_state, step)));
@@ -225,6 +226,7 @@ fn bury(state: &mut State, mut s: Server, now: When) {
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
     state.compute.guests.remove(&s.id);
+    state.compute.tpms.remove(&s.id);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     state.compute.save(s);
 }
@@ -338,6 +340,10 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
         }
         Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
             Some(DiskOrder::Fence(unshared_disks(state, s)))
+        }
+        Step::Disks(DiskOrder::AwaitClosed { .. }) => {
+            let is_reported = s.task.as_ref()?.trouble.is_some();
+            Some(DiskOrder::AwaitClosed { images: unshared_disks(state, s), is_reported })
         }
         Step::Disks(order) => Some(order.clone()),
         // (The server shows the error already.)

@@ -521,6 +521,9 @@ impl Cloud {
                 }
                 let mut next = self.next.clone();
                 let reply = change(&ctx, &mut next);
+                if ctx.caller.is_some() && service.kind != cloud_import::SERVICE.kind && reply.is_ok() {
+                    cloud_import::check_change(&self.next, &next)?;
+                }
                 if let Err(Halt::Pending(topic)) = reply {
                     conditions::check(&ctx, service, &self.next, Answer::empty(202))?;
                     self.next = next;

@@ -21,7 +21,7 @@ pub fn find(request: &Request) -> Option<(&'static Service, &str, String)> {
     if request.port_of == members::SERVICE.kind {
         return Some((&members::SERVICE, &request.path, String::new()));
     }
-    for s in SERVICES {
+    for s in SERVICES.iter().chain([&&cloud_import::SERVICE]) {
         if let Some(rest) = request.path.strip_prefix(s.prefix)
             && (rest.is_empty() || rest.starts_with('/'))
         {

@@ -30,6 +30,7 @@ mod trusts;
 mod user_credentials;
 mod users;
 
+pub use cloud_state::identity::IMPORTED_HASH;
 pub use cloud_state::identity::{Provider, Question};
 pub use first::{First, begin, keep_house, register};
 pub use passwords::nobodys;

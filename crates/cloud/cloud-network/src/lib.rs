@@ -14,10 +14,12 @@
 //! - `placement`: the hosts of routers and load balancers. [`balancer_ports`]: the ports of the latter.
 //! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
+//! - [`checks`]: for imports.
 
 mod about;
 mod addresses;
 pub mod balancer_ports;
+pub mod checks;
 mod default_rules;
 mod dhcp_options;
 mod dns;
@@ -61,7 +63,8 @@ pub use faults::set_faults;
 pub use lookups::revision;
 pub use parts::PlanParts;
 pub use placement::{
-    can_fail_over, drain_balancers, fail_over, move_balancer, place_balancer, withdraw_balancer,
+    can_fail_over, drain_balancers, fail_over, move_balancer, place, place_balancer, withdraw_balancer,
+    withhold,
 };
 pub use plan::{local_plan, plan};
 pub use servers::{

@@ -6,17 +6,20 @@
 
 use cloud_state::State;
 use cloud_state::balancer::{Placement, PlacementsBy};
-use cloud_state::network::{Port, PortsBy, Router, RoutersBy, Tables};
+use cloud_state::network::{Port, PortsBy, Router, RoutersBy, Tables, Withheld};
 
 /// Something that runs on one host, with all its ports.
 trait Appliance {
+    fn id(&self) -> &str;
     /// Empty while no host can take it.
     fn host(&self) -> &str;
     fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port>;
 
-    /// True if it has ports, and the host has all their physical networks.
+    /// True if it may run and has ports, and the host has all their physical networks.
     fn fits(&self, all: &Tables, host: &str) -> bool {
-        let Some(host) = all.hosts.get(host) else { return false };
+        let Some(host) = all.hosts.get(host).filter(|_| all.withheld.get(self.id()).is_none()) else {
+            return false;
+        };
         let ports = self.ports(all);
         !ports.is_empty()
             && (ports.iter().filter_map(|p| all.networks.get(&p.network)?.wire.physical()))
@@ -46,6 +49,9 @@ trait Appliance {
 }
 
 impl Appliance for Router {
+    fn id(&self) -> &str {
+        &self.id
+    }
     fn host(&self) -> &str {
         &self.host
     }
@@ -55,6 +61,9 @@ impl Appliance for Router {
 }
 
 impl Appliance for Placement {
+    fn id(&self) -> &str {
+        &self.id
+    }
     fn host(&self) -> &str {
         &self.host
     }
@@ -114,6 +123,15 @@ pub fn place(state: &mut State) {
     place_routers(&mut state.network, None);
     for placement in state.balancer.placements.iter().cloned().collect::<Vec<_>>() {
         place_balancer(state, placement);
+    }
+}
+
+/// Keeps a router or a balancer off all hosts, or ends that. [`place`] must follow.
+pub fn withhold(state: &mut State, id: &str, is_withheld: bool) {
+    if is_withheld {
+        state.network.withheld.put(Withheld { id: id.to_owned() });
+    } else {
+        state.network.withheld.remove(id);
     }
 }
 

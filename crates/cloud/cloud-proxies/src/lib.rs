@@ -10,3 +10,5 @@ pub mod networks;
 pub mod security_groups;
 mod upstream;
 pub mod volumes;
+
+pub use upstream::Call;

@@ -12,6 +12,7 @@ use crate::rights::RoleOptions;
 use crate::secrets::Secrets;
 use crate::storage::Health;
 use host_state::cpu::CpuChoice;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -107,6 +108,8 @@ pub struct Here {
     pub ceph: Option<Ceph>,
     /// By backend; nothing before the first look at it.
     pub backends: BTreeMap<String, Health>,
+    /// The id of an import's dry run, and the state as it would be so far.
+    pub rehearsal: RefCell<Option<(String, crate::State)>>,
 }
 
 impl Here {
@@ -123,6 +126,7 @@ impl Here {
             announced: Announced::default(),
             ceph: None,
             backends: BTreeMap::new(),
+            rehearsal: RefCell::default(),
         }
     }
 }

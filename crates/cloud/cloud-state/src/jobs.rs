@@ -28,7 +28,9 @@ impl Order {
     /// The FSIDs of the clusters that it needs besides the cloud's own.
     pub fn clusters(&self) -> BTreeSet<String> {
         let pools: Vec<&CephPool> = match self {
-            Order::Disks(compute::DiskOrder::Fence(images)) => images.iter().map(|at| &at.pool).collect(),
+            Order::Disks(
+                compute::DiskOrder::Fence(images) | compute::DiskOrder::AwaitClosed { images, .. },
+            ) => images.iter().map(|at| &at.pool).collect(),
             Order::Image(image::Order::Copy { volume, .. }) => vec![&volume.pool],
             Order::Volume(order) => order.pools(),
             Order::Fence(order) => return order.cluster().into_iter().cloned().collect(),

@@ -63,6 +63,8 @@ pub enum Work {
         /// The one name that matters.
         only: Option<String>,
     },
+    /// Read only the names of a pool's images.
+    Directory(CephPool),
 }
 
 /// The result of some [`Work`].

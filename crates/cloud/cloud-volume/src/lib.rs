@@ -70,6 +70,7 @@ pub use cloud_state::volume::{HEADER_BYTES, VolumeKey, image_bytes};
 pub use encryption::passphrase;
 pub use groups::progress::follow_groups;
 pub use kinds::begin;
+pub use manage::{directory, inventory};
 pub use metrics::GAUGES;
 pub use reimage::{begin_reimage, check_reimage};
 pub use routes::with_project;

@@ -29,7 +29,16 @@ pub fn gib(bytes: u64) -> u64 {
 
 /// The images of a pool, or the one with this name.
 pub fn inventory(ctx: &Ctx<'_>, pool: &CephPool, only: Option<&str>) -> Result<Vec<FoundImage>, Halt> {
-    match ctx.work(Work::Inventory { pool: pool.clone(), only: only.map(str::to_owned) })? {
+    found(ctx, Work::Inventory { pool: pool.clone(), only: only.map(str::to_owned) })
+}
+
+/// The images of a pool, with nothing but their names.
+pub fn directory(ctx: &Ctx<'_>, pool: &CephPool) -> Result<Vec<FoundImage>, Halt> {
+    found(ctx, Work::Directory(pool.clone()))
+}
+
+fn found(ctx: &Ctx<'_>, work: Work) -> Result<Vec<FoundImage>, Halt> {
+    match ctx.work(work)? {
         Done::Inventory(Ok(images)) => Ok(images),
         Done::Inventory(Err(why)) => Err(Fault::busy(format!("The pool cannot be read: {why}")).into()),
         _ => Err(Fault::busy("The pool cannot be read.").into()),

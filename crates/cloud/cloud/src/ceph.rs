@@ -8,6 +8,7 @@ use crate::disks::{self, Fail, rights};
 use crate::rados_thread::{self, Connection, RadosThread};
 use crate::requests::Requests;
 use anyhow::Context;
+use cloud_core::Work;
 use cloud_core::storage::{Account, CephPool, HOST_USER, Storage};
 use cloud_core::volume::FoundImage;
 use host_state::source::Credential;
@@ -227,13 +228,23 @@ impl Ceph {
         Ok(last)
     }
 
-    /// The images of a pool, or the one with this name. A request waits for that, so it has a time limit.
-    pub async fn inventory(&self, pool: &CephPool, only: Option<String>) -> Result<Vec<FoundImage>, Fail> {
+    /// The images that some work asks for. A request waits for that, so it has a time limit.
+    pub async fn inventory(&self, work: Work) -> Result<Vec<FoundImage>, Fail> {
         const TIMEOUT: Duration = Duration::from_secs(50);
+        let (pool, only) = match &work {
+            Work::Inventory { pool, only } => (pool, Some(only.clone())),
+            Work::Directory(pool) => (pool, None),
+            _ => unreachable!("other work needs no cluster"),
+        };
         self.check_silent(&pool.account)?;
         let read = async {
             let client = self.client(&pool.account).await?;
-            self.run_in([&client], [pool], |[pool]| disks::manage::inventory(pool, only)).await
+            match only {
+                Some(only) => {
+                    self.run_in([&client], [pool], |[pool]| disks::manage::inventory(pool, only)).await
+                }
+                None => self.run_in([&client], [pool], |[pool]| disks::manage::names(pool)).await,
+            }
         };
         let late = |_| Fail::later("the Ceph cluster has not answered in time");
         tokio::time::timeout(TIMEOUT, read).await.map_err(late)?

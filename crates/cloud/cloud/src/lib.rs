@@ -33,6 +33,7 @@ mod host_settings;
 mod hosts;
 mod inspection;
 pub mod join_file;
+mod keystone_hashes;
 mod openid;
 mod orders;
 mod ownership;

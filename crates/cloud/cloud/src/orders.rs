@@ -1,5 +1,6 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
+use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
 use crate::disks::{
     Fail, Stop, backups, exports, files, hosts, manage, moves, remove, rights, servers, volumes,
@@ -94,6 +95,10 @@ impl Orders {
         };
         match self.carry_out(&leadership, order.clone(), stop).await {
             Ok(_) if self.is_reported(&order) => Outcome::Later(WATCH),
+            // After failures the pauses would grow, and this one is a guest's downtime.
+            Err(_) if matches!(order, Order::Disks(DiskOrder::AwaitClosed { is_reported: true, .. })) => {
+                Outcome::Later(Duration::from_secs(1))
+            }
             outcome => outcome.unwrap_or_else(failed),
         }
     }
@@ -199,6 +204,13 @@ async fn for_disks(leader: &Leadership, order: DiskOrder, stop: Stop) -> Result<
             for Location { pool, image } in images {
                 let image = image.clone();
                 leader.run([pool], async move |[pool]| fence(&pool, &image).await).await?;
+            }
+            return Ok(());
+        }
+        DiskOrder::AwaitClosed { images, .. } => {
+            for Location { pool, image } in images {
+                let image = image.clone();
+                leader.run([pool], async move |[pool]| check_closed(&pool, &image).await).await?;
             }
             return Ok(());
         }

@@ -28,7 +28,10 @@ pub fn hash(password: &[u8], rounds: u32, salt: [u8; 16]) -> anyhow::Result<Stri
 }
 
 fn is_right(password: &Password, hash: &str) -> bool {
-    bcrypt::verify(material(password.as_bytes()), hash).unwrap_or(false)
+    match hash.strip_prefix(cloud_core::identity::IMPORTED_HASH) {
+        Some(hash) => crate::keystone_hashes::is_right(password.as_str(), hash).unwrap_or(false),
+        None => bcrypt::verify(material(password.as_bytes()), hash).unwrap_or(false),
+    }
 }
 
 fn work(work: &Work) -> Done {
@@ -43,7 +46,9 @@ fn work(work: &Work) -> Done {
         },
         Work::Check { password, hash, .. } => Done::Check(is_right(password, hash)),
         Work::Tls(work) => Done::Tls(tls::run(work)),
-        Work::Inventory { .. } | Work::OpenId(..) => unreachable!("the shell gives it to a client"),
+        Work::Inventory { .. } | Work::Directory(_) | Work::OpenId(..) => {
+            unreachable!("the shell gives it to a client")
+        }
     }
 }
 

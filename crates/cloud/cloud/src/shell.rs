@@ -119,10 +119,10 @@ impl Host<Cloud> for Shell {
     fn carry_out(&self, effect: CloudEffect) {
         match effect {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
-            CloudEffect::Work(number, Work::Inventory { pool, only }) => {
+            CloudEffect::Work(number, work @ (Work::Inventory { .. } | Work::Directory(_))) => {
                 let (ceph, requests) = (self.ceph(), self.requests.clone());
                 tokio::task::spawn_local(async move {
-                    let found = ceph.inventory(&pool, only).await.map_err(|fail| fail.why);
+                    let found = ceph.inventory(work).await.map_err(|fail| fail.why);
                     requests.event(CloudEvent::Done(number, Done::Inventory(found)));
                 });
             }

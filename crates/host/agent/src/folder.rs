@@ -41,6 +41,10 @@ impl Folder {
     pub fn handover(&self, id: Uuid) -> PathBuf {
         self.server(id).join("handover")
     }
+    /// The note that libvirt's file of the server's TPM is the newest there is.
+    pub fn owns_tpm(&self, id: Uuid) -> PathBuf {
+        self.server(id).join("owns-tpm")
+    }
     /// The ring of a server's samples.
     pub fn usage(&self, id: Uuid) -> PathBuf {
         self.server(id).join("usage")

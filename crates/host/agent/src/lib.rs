@@ -26,6 +26,7 @@ mod screens;
 mod serial;
 mod superseded;
 mod talk;
+mod tpm;
 mod trust;
 mod usage;
 mod vnc;

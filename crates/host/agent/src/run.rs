@@ -15,6 +15,7 @@ use crate::peers::{PeerEvent, Peers, Sockets};
 use crate::poll::Poll;
 use crate::screens::{Located, Screens};
 use crate::talk::{self, News};
+use crate::tpm::Tpms;
 use crate::trust::Trust;
 use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
@@ -62,6 +63,7 @@ struct Shell {
     saved_memory: PathBuf,
     last: Ticket,
     cpus: CpuWatch,
+    tpms: Tpms,
     peers: Peers,
     news: watch::Sender<News>,
 }
@@ -75,7 +77,7 @@ impl Shell {
     }
 
     /// Makes what an order needs on this host. With an outcome, the order has ended.
-    fn prepare(&self, ticket: Ticket, order: &mut Order) -> anyhow::Result<Option<Outcome>> {
+    fn prepare(&mut self, ticket: Ticket, order: &mut Order) -> anyhow::Result<Option<Outcome>> {
         if let Order::Define(domain) | Order::Migrate(_, MigrationStep::Prepare { domain, .. }) = order
             && host::has_cgroup_v2()
         {
@@ -102,6 +104,7 @@ impl Shell {
             self.folder.add(*server)?;
             std::fs::write(self.folder.console(*server), machines::fake_console(*server))?;
         }
+        self.tpms.before(self.began.elapsed(), order)?;
         self.peers.before(ticket, order)
     }
 
@@ -146,6 +149,19 @@ impl Shell {
         }
     }
 
+    /// News of a server bring the state of its TPM, since the cloud may then start it elsewhere.
+    fn tell(&mut self) {
+        let (now, servers) = (self.began.elapsed(), self.agent.poll_news());
+        servers.iter().filter_map(|seen| seen.id.parse().ok()).for_each(|id| self.tpms.look(now, id));
+        let tpms = self.tpms.poll(now);
+        if !servers.is_empty() || !tpms.is_empty() {
+            self.news.send_modify(|news| {
+                news.tpms.extend(tpms);
+                news.servers.extend(servers.into_iter().map(|seen| (seen.id.clone(), seen)));
+            });
+        }
+    }
+
     fn peer_event(&mut self, event: PeerEvent) {
         let now = self.began.elapsed();
         match event {
@@ -156,6 +172,7 @@ impl Shell {
 
     fn wanted(&mut self, wanted: Wanted) {
         self.cpus.wanted(&wanted);
+        self.tpms.wanted(&wanted);
         if let Some(new) = &wanted.storage {
             (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
             self.agent.set_storage(self.storage.clone());
@@ -274,6 +291,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         saved_memory: flags.libvirt_lib.join("qemu/save"),
         last: CPU_MODELS,
         cpus: CpuWatch::default(),
+        tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         peers: peers.clone(),
         news: news.clone(),
     };
@@ -316,10 +334,9 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     loop {
         shell.give_orders();
         shell.ask_for_cpus();
-        for seen in shell.agent.poll_news() {
-            news.send_modify(|news| drop(news.servers.insert(seen.id.clone(), seen)));
-        }
-        let wake_at = shell.began + shell.agent.wake_at(shell.began.elapsed());
+        shell.tell();
+        let wake_at = shell.agent.wake_at(shell.began.elapsed());
+        let wake_at = shell.began + shell.tpms.due().map_or(wake_at, |due| due.min(wake_at));
         tokio::select! {
             report = shell.machines.next() => shell.report(report),
             Some(mut wanted) = wishes.recv() => {

@@ -12,7 +12,8 @@ use crate::poll::{Desired, Poll};
 use anyhow::Context;
 use host_state::cpu::Processor;
 use host_state::sequence::Sequence;
-use host_state::{BalancerReport, Facts, Reply, Seen, Told, Wanted};
+use host_state::source::Credential;
+use host_state::{BalancerReport, Facts, Reply, Seen, Told, TpmReport, Wanted};
 use hostnet::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,6 +45,8 @@ pub struct News {
     pub processor: Option<Processor>,
     /// As [`Told::guest_cpus`].
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
+    /// As [`TpmReport::state`], by the server's id.
+    pub tpms: BTreeMap<String, Credential>,
     /// As [`Told::balancers`].
     balancers: BTreeMap<String, BalancerReport>,
 }
@@ -148,6 +151,7 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
                     || news.wired.is_some()
                     || has_facts
                     || has_cpus
+                    || !news.tpms.is_empty()
                     || !news.balancers.is_empty()
             });
             drop(timeout(host_state::sync::HEARTBEAT_INTERVAL, any).await);
@@ -181,6 +185,18 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
         if told.balancers.values().any(|report| report.size() > BALANCER_BYTES_MAX) {
             told.servers.truncate(1);
             told.guest_cpus.clear();
+        }
+        // Before the news of their servers, which are no younger than these.
+        let tpms = news.borrow().tpms.clone();
+        for (server, state) in tpms {
+            let report = TpmReport { server, state };
+            cloud
+                .post("/tpm", &serde_json::to_value(&report)?)
+                .await
+                .context("a TPM's state was not told")?;
+            news.send_modify(|news| {
+                news.tpms.retain(|id, state| (id, &*state) != (&report.server, &report.state))
+            });
         }
         told.sequence = (told != Told::default()).then(|| sequence.advance());
         is_known = false;

@@ -82,6 +82,9 @@ pub struct Hardware {
     pub watchdog: Option<String>,
     /// The channel of QEMU's guest agent.
     pub guest_agent: bool,
+    /// The model of a TPM 2.0. From format level 3 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tpm: Option<String>,
     /// The guest has so long to shut down, before its power goes.
     pub shutdown_seconds: u64,
 }
@@ -109,6 +112,7 @@ impl Default for Hardware {
             rng_rate: None,
             watchdog: None,
             guest_agent: false,
+            tpm: None,
             shutdown_seconds: 60,
         }
     }

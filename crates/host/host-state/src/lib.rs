@@ -100,6 +100,18 @@ pub struct Server {
     /// This host's part in a live migration of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<migration::Migration>,
+    /// The last [`TpmReport::state`]. From format level 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tpm_state: Option<source::Credential>,
+}
+
+/// A guest's TPM has changed.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct TpmReport {
+    /// The server's id.
+    pub server: String,
+    /// swtpm's file of permanent state, in base64.
+    pub state: source::Credential,
 }
 
 impl Server {

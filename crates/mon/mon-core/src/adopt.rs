@@ -13,7 +13,7 @@ use bytes::Bytes;
 use replica::{encoded, num_key};
 use std::collections::BTreeMap;
 use thiserror::Error;
-use types::osdmap::OsdMap;
+use types::osdmap::{OsdMap, release};
 use types::{Fsid, OsdId, Utime};
 
 /// More of them than a cluster gives in a second.
@@ -30,6 +30,12 @@ pub enum AdoptError {
         /// In which map.
         epoch: u32,
     },
+    /// Its OSDs accept no monitors that are more than two releases older.
+    #[error("the cluster requires {} (Ceph {}), and loligo's monitors take over from Ceph 18 at most: copy its pools to a new cluster", release::name(*.0), .0)]
+    Release(u8),
+    /// Our monitors and OSDs would place its objects elsewhere.
+    #[error("the OSDMap has what loligo's daemons lack: {0}")]
+    Unsupported(String),
     /// Maps of different clusters.
     #[error("the OSDMap is of cluster {osdmap}, the monitor map of cluster {monmap}")]
     OtherCluster {
@@ -49,6 +55,16 @@ pub fn adopt(
 ) -> Result<(), AdoptError> {
     if map.fsid != fsid {
         return Err(AdoptError::OtherCluster { osdmap: map.fsid, monmap: fsid });
+    }
+    if map.require_osd_release > release::REEF {
+        return Err(AdoptError::Release(map.require_osd_release));
+    }
+    let primaries = map.pg_upmap_primaries.keys().next().map(|pg| {
+        let count = map.pg_upmap_primaries.len();
+        format!("{count} pg_upmap_primaries; remove each, as with `ceph osd rm-pg-upmap-primary {pg}`")
+    });
+    if let Some(what) = map.unsupported().or(primaries) {
+        return Err(AdoptError::Unsupported(what));
     }
     let epoch = map.epoch.0;
     if let Some(osd) = map.osds().find(|o| map.is_up(*o)) {

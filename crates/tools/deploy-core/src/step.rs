@@ -88,6 +88,8 @@ pub enum Step {
     Zap(String),
     /// Installs cryptsetup if it is missing. It fails on a host that cannot encrypt.
     RequireLuks,
+    /// Installs libvirt and QEMU if they are missing. It fails on a host that cannot get them.
+    RequireHypervisor,
     /// Makes an OSD.
     Prepare {
         /// Its places.
@@ -286,6 +288,7 @@ impl fmt::Display for Step {
             Step::DropMon(name) => write!(f, "remove mon.{name} from the cluster"),
             Step::GatherKeys => write!(f, "gather keys"),
             Step::Zap(path) => write!(f, "wipe {path}"),
+            Step::RequireHypervisor => write!(f, "install libvirt and QEMU"),
             Step::RequireLuks => write!(f, "see to cryptsetup and dm-crypt"),
             Step::Prepare { disks, share, id, .. } => {
                 let osd = id.map_or("an OSD".into(), |id| format!("osd.{id}"));

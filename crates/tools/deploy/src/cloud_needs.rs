@@ -32,5 +32,18 @@ pub const COMPUTE_PACKAGES: &[&str] = &[
 
 /// Packages that a host without a mirror can do without, each with what it then lacks. HAProxy's own service
 /// listens nowhere.
-pub const OPTIONAL_PACKAGES: &[(&str, &str)] =
-    &[("ovmf", "UEFI guests will not start"), ("haproxy", "load balancers that need a proxy will fail")];
+pub const OPTIONAL_PACKAGES: &[(&str, &str)] = &[
+    ("ovmf", "UEFI guests will not start"),
+    ("haproxy", "load balancers that need a proxy will fail"),
+    ("swtpm-tools", "guests with a TPM will not start"),
+];
+
+/// [`COMPUTE_PACKAGES`], and what a host with this `/etc/os-release` needs besides.
+pub fn compute_packages(os_release: &str) -> Vec<&'static str> {
+    let version = os_release.lines().find_map(|line| line.strip_prefix("VERSION_ID="));
+    // From Debian 13 on, libvirt keeps Ceph's keys only with this package.
+    let secrets = version
+        .is_none_or(|version| version.trim_matches('"') != "12")
+        .then_some("libvirt-daemon-driver-secret");
+    COMPUTE_PACKAGES.iter().copied().chain(secrets).collect()
+}

@@ -31,6 +31,8 @@ enum Command {
     Deploy(deploy::Args),
     /// Switch a running cloud to TLS, or give it your certificate
     Tls(deploy::tls_command::Args),
+    /// Take over an OpenStack, or guests of Proxmox, with their disks in place
+    Import(import::Args),
     /// Make OSDs on this host's disks (command line of ceph-volume, in part)
     Volume(deploy::volume::Args),
     /// Work on the store of a stopped OSD (command line of ceph-objectstore-tool, in part)
@@ -173,6 +175,7 @@ fn run() -> anyhow::Result<()> {
         Command::Finalize(args) => block_on(up::finalize(args)),
         Command::Deploy(args) => std::process::exit(deploy::main(args)),
         Command::Tls(args) => block_on(deploy::tls_command::run(args)),
+        Command::Import(args) => block_on(import::run(args)),
         Command::Volume(args) => deploy::volume::main(args),
         Command::ObjectstoreTool(args) => osd::tool::main(args),
         Command::Iscsi(args) => {

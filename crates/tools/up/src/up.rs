@@ -329,6 +329,9 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
         !args.steward || other_cluster.is_none(),
         "--steward: this folder has a cloud on another cluster"
     );
+    if let Some(settings) = &cloud {
+        up_cloud::install(settings)?;
+    }
     if other_cluster.is_none() {
         storage(&layout, &progress, &args).await?;
     }
@@ -357,7 +360,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     up_fs::say_next(&layout)?;
     up_s3::say_next(&layout)?;
     if let Some(settings) = &cloud {
-        up_cloud::say_next(&layout, settings)?;
+        up_cloud::say_next(&layout, settings, &args.cloud)?;
     } else if let Some(url) = page {
         let login = "as client.admin, with the key of `ceph auth get-key client.admin`";
         say::line(&format!("  # in a browser: {url} {login}"))?;

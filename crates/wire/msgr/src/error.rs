@@ -4,6 +4,12 @@ use crate::auth::AuthError;
 use denc::DencError;
 use thiserror::Error;
 
+/// Ceph 19 and later refuse clients that would misplace objects, and tell only the bit.
+fn cause_of(missing: u64) -> &'static str {
+    const CRUSH_MSR: u64 = 1 << 38;
+    if missing & CRUSH_MSR == 0 { "" } else { " (CRUSH_MSR: the cluster has an MSR rule)" }
+}
+
 /// Why a transport was given up. None of these leaves it usable.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 pub enum MsgrError {
@@ -99,7 +105,7 @@ pub enum MsgrError {
     #[error("peer announced no address")]
     NoAddress,
     /// Required features are missing.
-    #[error("missing features {0:#x}")]
+    #[error("missing features {:#x}{}", .0, cause_of(*.0))]
     MissingFeatures(u64),
     /// A v1 protocol number that is not ours.
     #[error("v1 protocol version {0} differs")]

@@ -1,8 +1,9 @@
 //! Output that may be cut off: `loligo up | head -1` ends the reader early, which is no error of ours and
 //! must stop nothing half way.
 
+use std::cell::Cell;
 use std::io::{self, ErrorKind, IsTerminal, Write};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Writes a line; a reader that is gone is no error.
 pub fn line_to(out: &mut dyn Write, text: &str) -> io::Result<()> {
@@ -37,6 +38,46 @@ impl Progress {
     pub fn step(&self, text: &str) {
         if self.terminal {
             aside(&format!("[{:5.2}s] {text}", self.start.elapsed().as_secs_f64()));
+        }
+    }
+}
+
+/// One line that follows long work. It prints nothing unless stderr is a terminal, and clears its line at the end.
+pub struct Meter {
+    what: String,
+    total: u64,
+    done: Cell<u64>,
+    shown: Cell<Option<Instant>>,
+}
+
+impl Meter {
+    const PERIOD: Duration = Duration::from_millis(200);
+
+    /// For `total` steps.
+    pub fn new(what: impl Into<String>, total: usize) -> Meter {
+        let shown = Cell::new(io::stderr().is_terminal().then(Instant::now));
+        Meter { what: what.into().escape_debug().to_string(), total: total as u64, done: Cell::new(0), shown }
+    }
+
+    /// One step is done.
+    pub fn step(&self) {
+        self.done.set(self.done.get() + 1);
+        if self.shown.get().is_some_and(|shown| shown.elapsed() >= Meter::PERIOD) {
+            self.shown.set(Some(Instant::now()));
+            let _ = write!(
+                io::stderr(),
+                "\r\x1b[K{}: {} %",
+                self.what,
+                self.done.get() * 100 / self.total.max(1)
+            );
+        }
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        if self.shown.get().is_some() {
+            let _ = write!(io::stderr(), "\r\x1b[K");
         }
     }
 }

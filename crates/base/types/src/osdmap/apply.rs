@@ -328,6 +328,11 @@ impl OsdMap {
             items.extend(inc.new_pg_upmap_items.iter().map(|(pg, pairs)| (*pg, pairs.clone())));
             items.retain(|pg, _| !inc.old_pg_upmap_items.contains(pg));
         }
+        if !inc.new_pg_upmap_primary.is_empty() || !inc.old_pg_upmap_primary.is_empty() {
+            let primaries = Arc::make_mut(&mut self.pg_upmap_primaries);
+            primaries.extend(&inc.new_pg_upmap_primary);
+            primaries.retain(|pg, _| !inc.old_pg_upmap_primary.contains(pg));
+        }
     }
 
     fn apply_blocklists(&mut self, inc: &OsdMapIncremental) {

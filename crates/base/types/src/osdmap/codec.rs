@@ -1,5 +1,7 @@
-//! The encoding of the full map: a wrapper (8/7) around a part for everybody (9/1) and a part for OSDs (9/1;
-//! 10 and 11 when stretch mode or range blocklists are in use), and a crc over all of it.
+//! The encoding of the full map: a wrapper (8/7) around a part for everybody (9/1; 10 with upmapped
+//! primaries) and a part for OSDs (9/1; 10 and 11 with stretch mode or range blocklists), and a crc over all.
+//!
+//! Placement is computed from the first part, so a later version of it is refused, not read in part.
 
 use super::map::{OSDS_MAX, OsdMap, StretchMode};
 use crate::AddrVec;
@@ -10,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Newest client part that is understood.
-const CLIENT_V: u8 = 9;
+const CLIENT_V: u8 = 10;
 const OSD_V: u8 = 11;
 
 impl OsdMap {
@@ -58,6 +60,9 @@ impl OsdMap {
         if v >= 9 {
             e.put(&self.last_up_change);
             e.put(&self.last_in_change);
+        }
+        if v >= 10 {
+            e.put(&self.pg_upmap_primaries);
         }
     }
 
@@ -112,8 +117,10 @@ impl Encode for OsdMap {
             (6, 5)
         } else if !e.has(features::SERVER_NAUTILUS) {
             (7, 6)
-        } else {
+        } else if self.pg_upmap_primaries.is_empty() {
             (9, 9)
+        } else {
+            (10, 9)
         };
         if self.stretch.enabled {
             osd_v = osd_v.max(10);
@@ -153,7 +160,7 @@ impl Decode for OsdMap {
         }
         let mut m = OsdMap::default();
         let mut seen = body.clone();
-        let (v, mut part) = body.open("OSDMap client part", CLIENT_V)?;
+        let (v, mut part) = body.open_known("OSDMap client part", CLIENT_V)?;
         if v < 6 {
             return Err(DencError::TooOld { what: "OSDMap client part", version: v, oldest: 6 });
         }
@@ -205,6 +212,9 @@ impl OsdMap {
         if v >= 9 {
             self.last_up_change = d.get()?;
             self.last_in_change = d.get()?;
+        }
+        if v >= 10 {
+            self.pg_upmap_primaries = d.get()?;
         }
         Ok(())
     }

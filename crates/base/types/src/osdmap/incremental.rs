@@ -47,6 +47,8 @@ pub struct OsdMapIncremental {
     pub old_pg_upmap: BTreeSet<PgId>,
     pub new_pg_upmap_items: BTreeMap<PgId, Vec<(OsdId, OsdId)>>,
     pub old_pg_upmap_items: BTreeSet<PgId>,
+    pub new_pg_upmap_primary: BTreeMap<PgId, OsdId>,
+    pub old_pg_upmap_primary: BTreeSet<PgId>,
     pub new_removed_snaps: PoolSnaps,
     pub new_purged_snaps: PoolSnaps,
     /// Zero means no change.
@@ -119,6 +121,10 @@ impl OsdMapIncremental {
             e.put(&self.new_last_up_change);
             e.put(&self.new_last_in_change);
         }
+        if v >= 9 {
+            e.put(&self.new_pg_upmap_primary);
+            e.put(&self.old_pg_upmap_primary);
+        }
     }
 
     fn encode_osd(&self, e: &mut Encoder, v: u8) {
@@ -176,8 +182,10 @@ impl Encode for OsdMapIncremental {
             (5, 6)
         } else if !e.has(features::SERVER_NAUTILUS) {
             (6, 6)
-        } else {
+        } else if self.new_pg_upmap_primary.is_empty() && self.old_pg_upmap_primary.is_empty() {
             (8, 9)
+        } else {
+            (9, 9)
         };
         if self.change_stretch_mode.is_some() {
             osd_v = osd_v.max(10);
@@ -210,7 +218,7 @@ impl Decode for OsdMapIncremental {
         }
         let mut seen = body.clone();
         let mut inc = OsdMapIncremental::default();
-        let (v, mut part) = body.open("OSDMap::Incremental client part", 8)?;
+        let (v, mut part) = body.open_known("OSDMap::Incremental client part", 9)?;
         if v < 5 {
             return Err(DencError::TooOld { what: "OSDMap::Incremental client part", version: v, oldest: 5 });
         }
@@ -269,6 +277,10 @@ impl OsdMapIncremental {
         if v >= 8 {
             self.new_last_up_change = d.get()?;
             self.new_last_in_change = d.get()?;
+        }
+        if v >= 9 {
+            self.new_pg_upmap_primary = d.get()?;
+            self.old_pg_upmap_primary = d.get()?;
         }
         Ok(())
     }

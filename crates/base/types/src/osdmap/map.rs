@@ -127,8 +127,9 @@ pub mod release {
     pub const OCTOPUS: u8 = 15;
     pub const PACIFIC: u8 = 16;
     pub const QUINCY: u8 = 17;
+    pub const REEF: u8 = 18;
 
-    const NAMES: [&str; 18] = [
+    const NAMES: [&str; 22] = [
         "unknown",
         "argonaut",
         "bobtail",
@@ -147,6 +148,10 @@ pub mod release {
         "octopus",
         "pacific",
         "quincy",
+        "reef",
+        "squid",
+        "tentacle",
+        "umbrella",
     ];
     /// The release's name.
     pub fn name(release: u8) -> &'static str {
@@ -214,6 +219,8 @@ pub struct OsdMap {
     pub erasure_code_profiles: Arc<EcProfiles>,
     pub pg_upmap: Arc<BTreeMap<PgId, Vec<OsdId>>>,
     pub pg_upmap_items: Arc<BTreeMap<PgId, Vec<(OsdId, OsdId)>>>,
+    /// The read balancer's primaries, since Ceph 18. Our monitors set none.
+    pub pg_upmap_primaries: Arc<BTreeMap<PgId, OsdId>>,
     pub crush_version: u32,
     pub new_removed_snaps: Arc<PoolSnaps>,
     pub new_purged_snaps: Arc<PoolSnaps>,
@@ -264,6 +271,7 @@ impl Default for OsdMap {
             erasure_code_profiles: Arc::default(),
             pg_upmap: Arc::default(),
             pg_upmap_items: Arc::default(),
+            pg_upmap_primaries: Arc::default(),
             crush_version: 1,
             new_removed_snaps: Arc::default(),
             new_purged_snaps: Arc::default(),

@@ -108,7 +108,7 @@ impl OsdMap {
     }
 
     fn apply_upmap(&self, pool: &PgPool, raw_pg: PgId, raw: &mut Vec<OsdId>) {
-        if self.pg_upmap.is_empty() && self.pg_upmap_items.is_empty() {
+        if self.pg_upmap.is_empty() && self.pg_upmap_items.is_empty() && self.pg_upmap_primaries.is_empty() {
             return;
         }
         let pg = pool.raw_pg_to_pg(raw_pg);
@@ -126,6 +126,25 @@ impl OsdMap {
                 raw[at] = *to;
             }
         }
+        let primary = self.pg_upmap_primaries.get(&pg).filter(|osd| !self.is_marked_out(**osd));
+        if let Some(at) = primary.and_then(|primary| raw.iter().position(|osd| osd == primary)) {
+            raw.swap(0, at);
+        }
+    }
+
+    /// The first pool whose objects this program would misplace, and why.
+    pub fn unsupported(&self) -> Option<String> {
+        /// The types of the multi-step retry rules of Ceph 19.
+        const MSR: [u8; 2] = [4, 5];
+        self.pools.iter().find_map(|(id, pool)| {
+            let rule = self.crush.rule(pool.crush_rule.into())?;
+            let what = match rule.steps.iter().find(|step| step.op > crush::op::SET_CHOOSELEAF_STABLE) {
+                _ if MSR.contains(&rule.kind) => "an MSR rule".to_owned(),
+                step => format!("a rule with the unknown step {}", step?.op),
+            };
+            let name = self.pool_names.get(id).map_or("", String::as_str);
+            Some(format!("pool {id} ({name}) is placed by {what} (CRUSH rule {})", pool.crush_rule))
+        })
     }
 
     fn apply_primary_affinity(&self, seed: u32, pool: &PgPool, up: &mut [OsdId]) -> Option<OsdId> {

@@ -30,9 +30,15 @@ fn has_uefi(machine: &Hardware) -> bool {
     machine.firmware != Firmware::Bios
 }
 
+fn profile_of(state: &State, image: &Properties, s: &Server) -> Result<Profile, Fault> {
+    let profile = profile::resolve(image, &s.size.specs, s.size.vcpus)?;
+    profile.machine.tpm.iter().try_for_each(|_| state.check_level(CloudLevel::V3, "TPMs"))?;
+    Ok(profile)
+}
+
 /// Derives the profile from the server's image settings and flavor.
-fn resolve(s: &mut Server) -> Result<(), Fault> {
-    s.hardware.profile = profile::resolve(&s.hardware.image, &s.size.specs, s.size.vcpus)?;
+fn resolve(state: &State, s: &mut Server) -> Result<(), Fault> {
+    s.hardware.profile = profile_of(state, &s.hardware.image, s)?;
     if drives::has_scsi(s) {
         s.hardware.profile.machine.scsi_model.get_or_insert_with(|| profile::SCSI_MODEL.into());
     }
@@ -97,8 +103,30 @@ pub fn create(
     if let Some(bus) = iso_bus {
         insert_iso(s, steps, bytes, bus);
     }
-    resolve(s)?;
+    resolve(state, s)?;
     drives::assign_targets(state, s, false)?;
+    s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
+}
+
+/// Gives an imported server its hardware. A disk whose name is not of the usual bus is on the one of its name.
+pub fn adopt(state: &mut State, s: &mut Server, image: &Properties) -> Result<(), Fault> {
+    profile::check_flavor(&s.size.specs)?;
+    take_image(s, image)?;
+    resolve(state, s)?;
+    let is_sd = matches!(s.hardware.profile.disk_bus, Bus::Scsi | Bus::Sata | Bus::Usb);
+    for (n, d) in s.disks.iter().enumerate() {
+        let named = match d.target.get(..2) {
+            Some("vd") => Some(Bus::Virtio),
+            Some("hd") => Some(Bus::Ide),
+            Some("sd") if !is_sd => Some(Bus::Scsi),
+            _ => None,
+        };
+        let drive = drives::drive(s, d);
+        let bus = drive.bus.or(named).filter(|bus| *bus != s.hardware.profile.disk_bus);
+        s.hardware.drives.insert(d.id.clone(), Drive { bus, bootable: n == 0, ..drive });
+    }
+    resolve(state, s)?;
+    drives::assign_targets(state, s, true)?;
     s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
 }
 
@@ -134,7 +162,7 @@ pub fn rebuild(
         }
     }
     take_image(s, &image)?;
-    resolve(s)?;
+    resolve(state, s)?;
     drives::assign_targets(state, s, true)
 }
 
@@ -145,7 +173,7 @@ pub fn resize(state: &State, s: &mut Server) -> Result<(), Fault> {
     }
     profile::check_flavor(&s.size.specs)?;
     let old = s.hardware.profile.clone();
-    resolve(s)?;
+    resolve(state, s)?;
     let machine = &mut s.hardware.profile.machine;
     machine.cpu = old.machine.cpu;
     // The guest's UEFI variables have the keys, or lack them.
@@ -169,7 +197,7 @@ pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str
             let (image, _) = others::boot_image(ctx, state, id)?;
             Owner::Image.check(&image)?;
             let is_cd = is_iso(&image);
-            (profile::resolve(&image, &s.size.specs, s.size.vcpus)?, image, is_cd)
+            (profile_of(state, &image, s)?, image, is_cd)
         };
         let settings = Settings::of(&image, &Properties::new());
         let (bus, device) =

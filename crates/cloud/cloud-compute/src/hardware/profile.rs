@@ -65,6 +65,10 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
             .or_else(|| text("hw:watchdog_action"))
             .filter(|a| a != "disabled"),
         guest_agent: settings.is_true("hw_qemu_guest_agent"),
+        tpm: match settings.agreed("hw_tpm_version", "hw:tpm_version")? {
+            Some(_) => Some(settings.agreed("hw_tpm_model", "hw:tpm_model")?.unwrap_or("tpm-tis").to_owned()),
+            None => None,
+        },
         shutdown_seconds: settings.number("os_shutdown_timeout").unwrap_or(usual.shutdown_seconds),
     };
     machine.firmware = firmware(&settings, machine.is_q35())?;
@@ -197,6 +201,7 @@ mod tests {
             for key in [image, flavor].into_iter().filter(|k| !k.is_empty() && !of_actions.contains(k)) {
                 let context = match *key {
                     k if k.contains("secure_boot") => "hw_firmware_type=uefi hw_machine_type=q35",
+                    k if k.contains("tpm_model") => "hw_tpm_version=2.0",
                     k if k.contains("max_cores") => "hw:cpu_sockets=1",
                     k if k.contains("max_threads") => "hw:cpu_sockets=2 hw:cpu_cores=1",
                     k if k.contains("vif_") => "quota:vif_inbound_average=9 quota:vif_outbound_average=9",
@@ -224,7 +229,7 @@ mod tests {
     #[test]
     fn a_refusal_names_the_setting() {
         for settings in [
-            "hw_tpm_version=2.0",
+            "hw_tpm_version=1.2",
             "hw_disk_bus=xen",
             "architecture=aarch64",
             "hw_machine_type=q35,accel=kvm",

@@ -59,6 +59,8 @@ pub const SETTINGS: &[(&str, &str, Values)] = &[
     ("hw_video_model", "", OneOf(&["virtio", "vga", "cirrus", "qxl", "bochs", "vmvga", "none"])),
     ("hw_video_ram", "hw_video:ram_max_mb", Number(0, 512)),
     ("hw_input_bus", "", OneOf(&["usb", "virtio"])),
+    ("hw_tpm_version", "hw:tpm_version", OneOf(&["2.0"])),
+    ("hw_tpm_model", "hw:tpm_model", OneOf(&["tpm-tis", "tpm-crb"])),
     ("hw_qemu_guest_agent", "", Flag),
     ("os_require_quiesce", "", Flag),
     ("os_shutdown_timeout", "", Number(0, 86_400)),

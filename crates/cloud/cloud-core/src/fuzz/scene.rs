@@ -331,6 +331,7 @@ impl Scene {
                             Work::Hash { .. } => Done::Hash("h".into()),
                             Work::Check { .. } => Done::Check(true),
                             Work::OpenId(..) => Done::OpenId(Ok(None)),
+                            Work::Directory(_) => Done::Inventory(Ok(Vec::new())),
                             Work::Inventory { only, .. } => {
                                 let (name, snapshots) = (only.unwrap_or_default(), vec![("s".into(), 1)]);
                                 Done::Inventory(Ok(vec![volume::FoundImage {

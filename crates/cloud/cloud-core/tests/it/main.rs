@@ -14,6 +14,7 @@ mod ensemble;
 mod golden;
 mod guests;
 mod images;
+mod imports;
 mod kubernetes;
 mod levels;
 mod limits;

@@ -77,6 +77,7 @@ fn a_user_is_no_agent() {
         "GET /compute/agents/node/console-certificate?address=192.0.2.1",
         "POST /compute/agents/node/questions []",
         "POST /compute/agents/node/password {}",
+        "POST /compute/agents/node/tpm {}",
         "POST /compute/agents/node/ceph-addresses []",
     ];
     for user in ["nobody", "member"] {

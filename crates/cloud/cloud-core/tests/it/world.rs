@@ -45,7 +45,7 @@ fn worked(work: &Work) -> Done {
     let text = |p: &cloud_core::Password| format!("hash:{}", String::from_utf8_lossy(p.as_bytes()));
     match work {
         Work::Hash { password, .. } => Done::Hash(text(password)),
-        Work::Inventory { .. } => Done::Inventory(Ok(Vec::new())),
+        Work::Inventory { .. } | Work::Directory(_) => Done::Inventory(Ok(Vec::new())),
         Work::OpenId(..) => Done::OpenId(Ok(None)),
         Work::Tls(work) => cloud_core::fuzz::tls_without_keys(work),
         Work::Check { password, hash, .. } => Done::Check(text(password) == *hash),

@@ -98,4 +98,12 @@ pub enum DiskOrder {
     /// All clients that have these images open or locked are shut out of their clusters. Each may be a
     /// volume. Records have none: they are looked up when the order is given.
     Fence(Vec<Location>),
+    /// Nobody has these images open. Records have neither field. From format level 3 on.
+    AwaitClosed {
+        #[serde(skip)]
+        images: Vec<Location>,
+        /// The server shows already who has one open.
+        #[serde(skip)]
+        is_reported: bool,
+    },
 }

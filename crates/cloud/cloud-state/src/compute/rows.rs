@@ -44,6 +44,10 @@ crate::table::tables! {
         servers: Server,
         /// What their guests were given, and have posted.
         guests: GuestRecord,
+        /// What their TPMs keep.
+        tpms: TpmState,
+        /// Records of all services whose import is not committed.
+        imported: super::imported::Imported,
         /// Their history.
         actions: Action,
         /// Their moves.
@@ -277,6 +281,21 @@ impl Row for GuestRecord {
         up: |_| {},
         down: |guest| drop(guest.as_object_mut().and_then(|fields| fields.shift_remove("cpu_features"))),
     }];
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+}
+
+/// The permanent state of a server's TPM, as its host has last reported it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct TpmState {
+    pub server: String,
+    /// swtpm's file, in base64.
+    pub state: host_state::source::Credential,
+}
+impl Row for TpmState {
+    const PREFIX: &'static str = "compute/tpm/";
+    const SINCE: CloudLevel = CloudLevel::V3;
     fn key(&self) -> String {
         self.server.clone()
     }

@@ -338,6 +338,8 @@ impl Server {
             Step::Volumes | Step::Image(_) => 6 * 3600,
             // It has timeouts of its own.
             Step::Migration => return None,
+            // It waits for the operator.
+            Step::Disks(DiskOrder::AwaitClosed { .. }) => return None,
             _ => 600,
         };
         Some((task.since.utime() + Duration::from_secs(seconds)).into())

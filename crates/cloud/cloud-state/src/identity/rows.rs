@@ -124,6 +124,9 @@ pub enum ProjectsBy<'a> {
 }
 impl IndexKey<Project> for ProjectsBy<'_> {}
 
+/// Stands before a hash that Keystone has made. It cuts a long password where we digest it.
+pub const IMPORTED_HASH: &str = "keystone:";
+
 /// A user.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct User {

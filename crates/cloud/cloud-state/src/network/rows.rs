@@ -42,6 +42,8 @@ crate::table::tables! {
         segment_ranges: SegmentRange,
         /// Routers.
         routers: Router,
+        /// Routers and load balancers that no host may take.
+        withheld: Withheld,
         /// Floating addresses.
         floating: Floating,
         /// Limits of projects that have their own.
@@ -591,6 +593,19 @@ pub enum RoutersBy<'a> {
     Host(&'a str),
 }
 impl IndexKey<Router> for RoutersBy<'_> {}
+
+/// An imported router or load balancer, at whose addresses another cloud still answers.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Withheld {
+    pub id: String,
+}
+impl Row for Withheld {
+    const PREFIX: &'static str = "network/withheld/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+}
 
 /// The port that a floating address leads to.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]

@@ -26,6 +26,20 @@ pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     Ok(())
 }
 
+/// Fails while another client has an image open.
+pub async fn check_closed<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
+    let Some(id) = id(pool, name).await.at(name)? else { return Ok(()) };
+    let watchers = match pool.watchers(names::header(&id)).await {
+        Err(Errno::ENOENT) => return Ok(()),
+        watchers => watchers.at(name)?,
+    };
+    let own = EntityName::client(pool.rados.global_id());
+    match watchers.into_iter().find(|watcher| watcher.name != own) {
+        Some(watcher) => Err(Fail::later(format!("{} still has {name} open", blocklist_name(&watcher.addr)))),
+        None => Ok(()),
+    }
+}
+
 async fn clients<R: Host>(pool: &Pool<R>, id: &str) -> Result<BTreeSet<String>, Errno> {
     let watchers = pool.watchers(names::header(id)).await?.into_iter().map(|w| (w.name, w.addr));
     let lockers = pool.lock_info(names::header(id), header::LOCK).await?.lockers;

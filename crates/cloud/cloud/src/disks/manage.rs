@@ -22,6 +22,12 @@ async fn inspect<R: Host>(pool: &Pool<R>, name: &str) -> Result<FoundImage, Errn
     Ok(FoundImage { name: name.to_owned(), bytes, is_open: !watchers?.is_empty(), snapshots, problem: None })
 }
 
+/// The images of a pool, without a look into them.
+pub async fn names<R: Host>(pool: Pool<R>) -> Result<Vec<FoundImage>, Fail> {
+    let names = directory::list(&pool).await.at("listing images")?.into_keys();
+    Ok(names.map(|name| FoundImage { name, ..FoundImage::default() }).collect())
+}
+
 /// The images of a pool, or the one with this name.
 pub async fn inventory<R: Host>(pool: Pool<R>, only: Option<String>) -> Result<Vec<FoundImage>, Fail> {
     const WHAT: &str = "listing images";

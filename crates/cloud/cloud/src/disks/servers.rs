@@ -40,7 +40,7 @@ pub async fn carry_out<R: Host>(
                 with(disk.at(&name)?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await).await
             }
         },
-        DiskOrder::Fence(_) => {
+        DiskOrder::Fence(_) | DiskOrder::AwaitClosed { .. } => {
             unreachable!("its images are in several pools, so `orders` takes them one by one")
         }
         DiskOrder::Remove(names) => {

@@ -589,6 +589,7 @@ impl World {
             DiskOrder::GoBack { name, .. } | DiskOrder::Forget { name } => {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk")).1 = false;
             }
+            DiskOrder::AwaitClosed { .. } => {}
             DiskOrder::Fence(images) => {
                 let images: Vec<String> = images.iter().map(ToString::to_string).collect();
                 self.fenced.extend(images.clone());

@@ -125,6 +125,10 @@ pub(super) fn built_in_devices(hardware: &Hardware) -> Vec<Element> {
     if let Some(action) = &hardware.watchdog {
         all.push(Element::new("watchdog").with("model", "i6300esb").with("action", action));
     }
+    if let Some(model) = &hardware.tpm {
+        let backend = Element::new("backend").with("type", "emulator").with("version", "2.0");
+        all.push(Element::new("tpm").with("model", model).holding([backend]));
+    }
     if hardware.guest_agent {
         let target = Element::new("target").with("type", "virtio").with("name", "org.qemu.guest_agent.0");
         all.push(Element::new("channel").with("type", "unix").holding([target]));

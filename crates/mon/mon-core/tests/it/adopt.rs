@@ -50,3 +50,20 @@ fn a_map_that_others_could_go_on_with_is_refused() {
     );
     assert_eq!(keys, before, "nothing was changed");
 }
+
+#[test]
+fn a_map_of_a_later_release_is_refused_by_name() {
+    let mut old = World::new(1);
+    run(&mut old, r#"{"prefix":"osd down","ids":["0"]}"#);
+    let refusal = |change: fn(&mut types::osdmap::OsdMap)| {
+        let mut map = old.core.osdmap().clone();
+        change(&mut map);
+        adopt(&mut new_disk(&TestEnv::new(7)), map, FSID, NOW).err().map(|e| e.to_string())
+    };
+    assert_eq!(refusal(|map| map.require_osd_release = 18), None);
+    assert!(refusal(|map| map.require_osd_release = 19).unwrap().contains("requires squid (Ceph 19)"));
+    let said = refusal(|map| {
+        map.pg_upmap_primaries = std::sync::Arc::new([(types::PgId::new(1, 3), OsdId(0))].into())
+    });
+    assert!(said.unwrap().contains("rm-pg-upmap-primary 1.3"));
+}

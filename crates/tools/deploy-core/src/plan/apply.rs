@@ -10,7 +10,7 @@ use crate::erasure::data_pool;
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
 use crate::files;
-use crate::spec::{HostSpec, Role, Spec};
+use crate::spec::{HostSpec, Hypervisor, Role, Spec};
 use crate::step::{Daemon, Step};
 use std::collections::BTreeSet;
 
@@ -48,6 +48,12 @@ impl Planner<'_> {
                 _ => self.install(name)?,
             }
             self.equip(name)?;
+        }
+        // A package that cannot be had shall be named before any daemon starts.
+        for (name, _) in spec.with(Role::Compute).filter(|(_, host)| host.hypervisor != Hypervisor::Fake) {
+            if self.world.host(name)?.daemons.iter().all(|(daemon, _)| *daemon != Daemon::Agent) {
+                self.step(name, Step::RequireHypervisor)?;
+            }
         }
         if self.world.cluster().is_some() {
             self.gather_keys()?;

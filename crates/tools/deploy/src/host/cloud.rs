@@ -170,13 +170,17 @@ pub fn fetch_novnc() {
     }
 }
 
+pub fn require_hypervisor() -> anyhow::Result<()> {
+    setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())
+}
+
 pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Result<()> {
     if flags.iter().any(|flag| flag.starts_with("--client-lib")) && !setup::has_client_lib() {
         let next = "install a package of `cargo xtask package` here, then: loligo deploy upgrade";
         return Err(Failure::new("client_lib is set, but its package has no client library", next).into());
     }
     if !flags.iter().any(|flag| flag == "--fake") {
-        setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())?;
+        require_hypervisor()?;
         for (package, loss) in OPTIONAL_PACKAGES {
             if let Err(e) = setup::apt_install(&[package]) {
                 say(Level::Warning, &format!("{loss}: {e:#}"));

@@ -74,6 +74,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::DropMon(name) => Ceph::admin()?.drop_mon(name)?,
         Step::GatherKeys => given = mon::gather_keys()?,
         Step::Zap(path) => osd::zap(path)?,
+        Step::RequireHypervisor => cloud::require_hypervisor()?,
         Step::RequireLuks => luks::equip_host()?,
         Step::Prepare { disks, share, id, fs_type } => {
             prepare::prepare(disks, *share, *id, fs_type.as_deref(), file(files::BOOTSTRAP_OSD)?)?;

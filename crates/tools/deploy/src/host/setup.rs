@@ -106,7 +106,10 @@ pub fn apt_install(packages: &[&str]) -> anyhow::Result<()> {
         || apt(&[&["install", "--fix-broken", "--no-install-recommends", "--no-remove"], packages].concat());
     // apt does nothing after a power cut until dpkg has run. dpkg may fail for the packages that apt brings.
     let _ = dpkg(&["--configure", "--pending"]);
-    install().or_else(|_| apt(&["update"]).and_then(|_| install())).map(drop)
+    install().or_else(|_| apt(&["update"]).and_then(|_| install())).map(drop).with_context(|| {
+        let missing: Vec<&str> = packages.iter().copied().filter(|p| status(p) != "installed").collect();
+        format!("cannot install {}", missing.join(" "))
+    })
 }
 
 /// `how` is `--remove` or `--purge`. A host without loligo keeps all of stock's packages.

@@ -20,6 +20,7 @@ use crate::monitors;
 use crate::process::{self, PATIENCE};
 use anyhow::{Context, anyhow, ensure};
 use cloud_client::Api;
+use deploy::cloud_needs::{OPTIONAL_PACKAGES, compute_packages};
 use deploy::initial::{self, FirstNetworks};
 use runtime::say;
 use runtime::say::Progress;
@@ -68,7 +69,10 @@ fn agent_command(layout: &Layout, settings: &Settings, n: usize) -> anyhow::Resu
         c.args(["--connect", &libvirtd::uri(layout, settings), "--screens", "127.0.0.1:0"]);
         c.args(["--virt-type", if settings.kvm { "kvm" } else { "qemu" }]);
         c.args(["--nat-bridge", &bridge::nat_bridge(&settings.tag, settings.public)]);
-        c.arg("--novnc").arg(packages::novnc(layout)?);
+        match packages::novnc(layout) {
+            Ok(folder) => _ = c.arg("--novnc").arg(folder),
+            Err(e) => say::aside(&format!("consoles have no page for browsers: {e:#}")),
+        }
     }
     if let Some(folder) = &settings.client_lib {
         c.arg("--client-lib").arg(folder);
@@ -128,6 +132,22 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
     Ok(())
 }
 
+/// Installs the packages that are missing. It comes first, so that one that cannot be had leaves nothing running.
+pub fn install(settings: &Settings) -> anyhow::Result<()> {
+    if settings.hypervisor == Hypervisor::Fake {
+        return Ok(());
+    }
+    let mut needed = compute_packages(&fs::read_to_string("/etc/os-release").unwrap_or_default());
+    needed.extend(packages::FIRST_START.iter().filter(|_| !settings.is_furnished));
+    packages::ensure(&needed).context("nothing was started")?;
+    for (package, loss) in OPTIONAL_PACKAGES {
+        if let Err(e) = packages::ensure(&[package]) {
+            say::aside(&format!("{loss}: {e:#}"));
+        }
+    }
+    Ok(())
+}
+
 /// Makes the cloud, or starts the parts of it that do not run. Its Ceph cluster is up.
 pub async fn up(
     layout: &Layout,
@@ -137,7 +157,7 @@ pub async fn up(
 ) -> anyhow::Result<()> {
     start(layout, progress, settings, args).await.map_err(|e| match e.is::<packages::DownloadFailed>() {
         true => anyhow!(
-            "{e:#}\nThe first `up --cloud` needs Debian's mirror, for its packages and for the image `tiny`. The \
+            "{e:#}\nThe first `up --cloud` needs Debian's mirror, for the image `tiny`. The \
              cloud is not ready yet, but some daemons run. When `apt-get update` works, the same `up` finishes \
              it. To stop them: loligo down --dir {}",
             crate::shell::word(&layout.dir)
@@ -180,38 +200,42 @@ async fn start(
     }
     members::up(layout, progress, settings).await?;
     if settings.hypervisor != Hypervisor::Fake {
-        packages::ensure(deploy::cloud_needs::COMPUTE_PACKAGES)?;
-        for (package, loss) in deploy::cloud_needs::OPTIONAL_PACKAGES {
-            if let Err(e) = packages::ensure(&[package]) {
-                say::aside(&format!("{loss}: {e:#}"));
-            }
-        }
         start_libvirt(layout, progress, settings).await?;
         bridge::make(&settings.tag, settings.public)?;
     }
     if settings.is_furnished {
         return start_agents(layout, progress, settings).await;
     }
-    furnish(layout, progress, settings).await?;
+    furnish(layout, progress, settings, args.empty).await?;
     settings.is_furnished = true;
     settings.save(layout)
 }
 
 /// The steps of the first start that need the administrator's login.
-async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+async fn furnish(
+    layout: &Layout,
+    progress: &Progress,
+    settings: &mut Settings,
+    is_empty: bool,
+) -> anyhow::Result<()> {
     for name in ["openrc", "clouds.yaml"] {
         write_secret(&layout.dir.join(name), &fs::read_to_string(layout.home("cloud").join(name))?)?;
     }
     let api = Api::log_in(settings.listen, &layout.dir.join("openrc")).await?;
     progress.step("the cloud gives tokens");
-    if settings.hypervisor != Hypervisor::Fake {
-        packages::ensure(packages::FIRST_START)?;
+    // The image also shows whether KVM works.
+    if settings.hypervisor != Hypervisor::Fake && (!is_empty || libvirtd::kvm_group().is_some()) {
         progress.step("building a small image of Debian's kernel, busybox and dropbear");
         let guest = guest::Guest::build(&layout.dir.join("guest"))?;
         settings.kvm = libvirtd::kvm_group().is_some() && guest.runs_under_kvm();
-        initial::image(&api, "tiny", "disk.raw", || Ok(guest.disk()?)).await?;
+        if !is_empty {
+            initial::image(&api, "tiny", "disk.raw", || Ok(guest.disk()?)).await?;
+        }
     }
     start_agents(layout, progress, settings).await?;
+    if is_empty {
+        return Ok(());
+    }
     initial::flavors(&api).await?;
     initial::networks(&api, &FirstNetworks::behind(settings.public)).await?;
     progress.step("the cloud has flavors and networks");
@@ -219,13 +243,13 @@ async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) 
 }
 
 /// Prints the commands that lead to a first server.
-pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
+pub fn say_next(layout: &Layout, settings: &Settings, args: &CloudArgs) -> std::io::Result<()> {
     let openrc = layout.dir.join("openrc");
     if let Ok(url) = cloud_client::Login::read(&openrc).and_then(|login| login.dashboard()) {
         say::line(&format!("  # in a browser: {url} as admin, with the password in openrc"))?;
     }
     say::line(&format!("  . {}", crate::shell::word(openrc)))?;
-    if settings.hypervisor == Hypervisor::Fake {
+    if settings.hypervisor == Hypervisor::Fake || args.empty {
         return say::line("  openstack catalog list");
     }
     say::line(

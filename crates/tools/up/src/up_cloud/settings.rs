@@ -35,6 +35,9 @@ pub struct CloudArgs {
     /// A new cloud keeps images, volumes and backups in erasure coded pools, such as 2+1; needs K+M OSDs
     #[arg(long, requires = "cloud", conflicts_with = "ceph_conf", value_name = "K+M", value_parser = parse_code)]
     pub(crate) erasure_code: Option<ErasureCode>,
+    /// A new cloud gets no flavors, networks or image: for `loligo import`
+    #[arg(long, requires = "cloud")]
+    pub(super) empty: bool,
     /// Run no guests and make no networks: for tests of programs that use the cloud's API
     #[arg(long, requires = "cloud")]
     fake_hypervisor: bool,

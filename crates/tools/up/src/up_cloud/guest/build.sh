@@ -3,6 +3,8 @@
 set -eu
 umask 022
 export MTOOLS_SKIP_CHECK=1
+# Debian 13 has these below usr, and compresses its modules.
+for package in kernel/lib busybox/bin; do [ -e $package ] || mv "${package%/*}/usr/${package#*/}" $package; done
 version=$(ls kernel/lib/modules)
 mv kernel/boot/vmlinuz-* vmlinuz
 depmod -b kernel "$version"
@@ -15,10 +17,11 @@ system() {
   ln -s busybox $to/bin/sh
   modprobe -C /dev/null -d kernel -S "$version" --show-depends -a "$@" >modules
   cp $(sed -n 's/^insmod .*\(kernel\/lib\/modules\)/\1/p' modules | sort -u) "$to/lib/modules/$version/"
+  find $to -name '*.ko.xz' -exec busybox/bin/busybox unxz {} +
   depmod -b $to "$version" 2>/dev/null
 }
 
-system first virtio_pci virtio_blk
+system first virtio_pci virtio_blk ext4
 install init first/init
 (cd first && find . | cpio -o -H newc --quiet) >initrd
 

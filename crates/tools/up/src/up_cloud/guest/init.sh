@@ -2,7 +2,7 @@
 # The initramfs: mounts the disk's root, and goes on there.
 busybox mount -t proc proc /proc
 mount -t devtmpfs dev /dev
-modprobe -a virtio_pci virtio_blk
+modprobe -a virtio_pci virtio_blk ext4
 until [ -b /dev/vda2 ]; do sleep 0.1; done
 mount -t ext4 /dev/vda2 /mnt
 mount --move /dev /mnt/dev

@@ -1,0 +1,76 @@
+//! Servers that come from another cloud, with disks that its guests may still have open.
+
+use crate::place::{Need, place};
+use crate::{create, guest, hardware, history, others, tasks};
+use cloud_state::compute::hardware::Properties;
+use cloud_state::compute::{DiskOrder, Imported, Server, Step, TaskState, VmState};
+use cloud_state::{Ctx, State, When};
+use host_state::Power;
+use http_core::Fault;
+
+/// The step that ends when nobody has a server's disks open.
+const AWAIT_DISKS: Step = Step::Disks(DiskOrder::AwaitClosed { images: Vec::new(), is_reported: false });
+
+/// Stores a server with the hardware that these properties and its flavor give. True if that has a TPM.
+pub fn insert(state: &mut State, mut s: Server, image: &Properties) -> Result<bool, Fault> {
+    hardware::adopt(state, &mut s, image)?;
+    guest::begin(state, &s);
+    let has_tpm = s.hardware.profile.machine.tpm.is_some();
+    state.compute.save(s);
+    Ok(has_tpm)
+}
+
+fn find(state: &State, id: &str) -> Result<Server, Fault> {
+    state.compute.servers.get(id).cloned().ok_or_else(|| Fault::not_found("It is gone."))
+}
+
+/// Gives an imported server a host, where it runs or stands as soon as its disks are closed.
+pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(), Fault> {
+    let (mut s, now) = (find(state, id)?, When::from(ctx.now));
+    if s.host.is_some() {
+        return Err(Fault::conflict("It is still being handed back. Try again when it has stopped."));
+    }
+    let need = create::completed(state, Need { zone: s.zone.clone(), ..Need::of(&s.size) }, &s);
+    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
+    others::bind(state, now, &s);
+    let (power, then) = if runs { (Power::Running, VmState::Active) } else { (Power::Off, VmState::Stopped) };
+    let steps = [AWAIT_DISKS, Step::Host(power)].map(|step| (TaskState::Spawning, step));
+    let action = history::begin(ctx, state, &s, "unshelve");
+    tasks::begin(state, s, now, steps.into(), Some(then), action);
+    Ok(())
+}
+
+/// Shuts an imported server down, and takes it off its host.
+pub fn give_back(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
+    let s = find(state, id)?;
+    let is_starting = matches!(s.step(), Some(Step::Host(_) | Step::Disks(DiskOrder::AwaitClosed { .. })));
+    if s.next_host.is_some() || s.rescue.is_some() || s.task.is_some() && !is_starting {
+        return Err(Fault::conflict("It is busy, moves or is rescued. Let that end."));
+    }
+    let stop = [Step::Host(Power::Off), Step::Host(Power::Gone), Step::Leave];
+    let steps =
+        stop.into_iter().filter(|_| s.host.is_some()).map(|step| (TaskState::ShelvingOffloading, step));
+    let (steps, action) = (steps.collect(), history::begin(ctx, state, &s, "shelveOffload"));
+    tasks::begin(state, s, ctx.now.into(), steps, Some(VmState::ShelvedOffloaded), action);
+    Ok(())
+}
+
+/// True while a server waits for others to close its disks.
+pub fn awaits_disks(state: &State, id: &str) -> bool {
+    state.compute.servers.get(id).and_then(Server::step) == Some(&AWAIT_DISKS)
+}
+
+/// The step that must come before these. Until the commit the source can start its guest at any time, and
+/// RBD's lock does not stop two writers.
+pub(crate) fn first_step(state: &State, s: &Server, steps: &[(TaskState, Step)]) -> Option<Step> {
+    let boots = |step: &Step| {
+        matches!(step, Step::Host(Power::Running | Power::Paused) | Step::Restart { .. } | Step::Restore)
+    };
+    let is_needed = matches!(s.power, Power::Off | Power::Gone)
+        && matches!(s.desired.power, Power::Off | Power::Gone)
+        && steps.first().is_some_and(|(_, step)| *step != AWAIT_DISKS)
+        && steps.iter().any(|(_, step)| boots(step))
+        && state.compute.imported.get(&Imported::key_of("server", &s.id)).is_some();
+    is_needed.then_some(AWAIT_DISKS)
+}

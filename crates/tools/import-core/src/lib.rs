@@ -1,0 +1,31 @@
+//! What `loligo import` sends to the cloud, made of what a source has.
+//!
+//! Ring 2. The cloud's side is `cloud-import`.
+//! - [`clouds`], [`hashes`], [`proxmox`]: the files that an operator gives. [`text`]: their encodings.
+//! - [`Plan`]: the records, in their order. [`openstack`]: joins a source's lists with the pools' images.
+
+pub mod clouds;
+pub mod hashes;
+pub mod openstack;
+mod plan;
+pub mod proxmox;
+
+pub use plan::{Finding, Plan, Pools, batches};
+
+/// A file's text. Windows' tools write a byte order mark, and PowerShell's `>` writes UTF-16.
+pub fn text(bytes: &[u8]) -> anyhow::Result<String> {
+    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        String::from_utf16(&rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect::<Vec<_>>())
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes)?,
+        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes)?,
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec())?,
+    };
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// A field's text; empty if it has none.
+pub fn field<'v>(record: &'v serde_json::Value, key: &str) -> &'v str {
+    record[key].as_str().unwrap_or_default()
+}

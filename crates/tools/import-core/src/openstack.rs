@@ -1,0 +1,188 @@
+//! A source's lists become the cloud's records: without what only serves stock's own machinery, with their
+//! hashes, and with the places of their data.
+
+use crate::{Finding, Plan, Pools, field, hashes};
+use cloud_api::import::Kind;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The query of the page after this one. A link's host may be one that only the service itself can reach.
+pub fn next_query(page: &Value, key: &str) -> Option<String> {
+    let links = page[format!("{key}_links")].as_array().into_iter().flatten();
+    let link = links.filter(|link| link["rel"] == "next").map(|link| &link["href"]).chain([&page["next"]]);
+    link.filter_map(Value::as_str).next()?.split_once('?').map(|(_, query)| query.to_owned())
+}
+
+/// The limits of a quota that differ from the defaults.
+pub fn own_limits(limits: &Value, defaults: &Value) -> Value {
+    let all =
+        limits.as_object().into_iter().flatten().filter(|(name, n)| n.is_i64() && defaults[name] != **n);
+    all.map(|(name, n)| (name.clone(), n.clone())).collect()
+}
+
+/// Removes what stock needs for itself: amphorae, the networks of HA routers, and their ports.
+fn drop_machinery(plan: &mut Plan, amphorae: &[Value]) {
+    let guests: BTreeSet<&str> = amphorae.iter().map(|amphora| field(amphora, "compute_id")).collect();
+    let their_ports: BTreeSet<&str> = amphorae.iter().map(|amphora| field(amphora, "vrrp_port_id")).collect();
+    plan.of_mut(Kind::Server).retain(|server| !guests.contains(field(server, "id")));
+    let is_for_ha = |network: &&Value| {
+        field(network, "project_id").is_empty() && field(network, "name").starts_with("HA network")
+    };
+    let networks: BTreeSet<String> =
+        plan.of(Kind::Network).iter().filter(is_for_ha).map(|n| field(n, "id").to_owned()).collect();
+    plan.of_mut(Kind::Network).retain(|network| !networks.contains(field(network, "id")));
+    plan.of_mut(Kind::Subnet).retain(|subnet| !networks.contains(field(subnet, "network_id")));
+    plan.of_mut(Kind::Port).retain(|port| {
+        let is_of_amphora =
+            field(port, "device_owner").starts_with("compute:") && guests.contains(field(port, "device_id"));
+        !is_of_amphora
+            && !their_ports.contains(field(port, "id"))
+            && !networks.contains(field(port, "network_id"))
+    });
+    for group in plan.of_mut(Kind::SecurityGroup) {
+        group["security_group_rules"].take();
+    }
+}
+
+/// A project's parent comes before it, and numbers are kept only while they rise.
+fn order(plan: &mut Plan) {
+    let pair = |project: &Value| (field(project, "id").to_owned(), field(project, "parent_id").to_owned());
+    let parents: BTreeMap<String, String> = plan.of(Kind::Project).iter().map(pair).collect();
+    plan.of_mut(Kind::Project).sort_by_cached_key(|project| {
+        std::iter::successors(parents.get(field(project, "id")), |id| parents.get(*id))
+            .take(parents.len())
+            .count()
+    });
+    plan.of_mut(Kind::Server)
+        .sort_by_cached_key(|server| field(server, "OS-EXT-SRV-ATTR:instance_name").to_owned());
+    plan.of_mut(Kind::Aggregate).sort_by_key(|aggregate| aggregate["number"].as_u64());
+    plan.of_mut(Kind::L7Policy).sort_by_key(|policy| policy["position"].as_u64());
+    for kind in [Kind::Backup, Kind::KeyPair] {
+        plan.of_mut(kind).sort_by_cached_key(|record| field(record, "created_at").to_owned());
+    }
+}
+
+fn add_hashes(plan: &mut Plan, hashes: &BTreeMap<String, String>) {
+    for kind in [Kind::User, Kind::ApplicationCredential] {
+        let mut notes = Vec::new();
+        for record in plan.of_mut(kind) {
+            match hashes.get(field(record, "id")) {
+                Some(hash) if hashes::SCHEMES.iter().any(|scheme| hash.starts_with(scheme)) => {
+                    record["hash"] = json!(hash)
+                }
+                Some(_) => notes.push(Finding::new(
+                    false,
+                    kind.as_str(),
+                    record,
+                    "Its hash is of an unknown scheme.",
+                )),
+                None => {}
+            }
+        }
+        plan.findings.extend(notes);
+    }
+}
+
+/// The image of the pool of backups that has a backup, by its exported record.
+pub fn backup_image(backup: &Value) -> String {
+    let metadata =
+        serde_json::from_str::<Value>(field(&backup["exported"], "service_metadata")).unwrap_or_default();
+    // Before Train all backups of a volume were in one image.
+    metadata["base"]
+        .as_str()
+        .map_or_else(|| format!("volume-{}.backup.base", field(backup, "volume_id")), str::to_owned)
+}
+
+/// Says where a backup is, if one of these snapshots of its image is its own.
+pub fn locate_backup(backup: &mut Value, snapshots: &Value) {
+    let own = format!("backup.{}.snap.", field(backup, "id"));
+    let mut names = snapshots.as_array().into_iter().flatten().filter_map(Value::as_str);
+    if let Some(snapshot) = names.find(|name| name.starts_with(&own)) {
+        backup["rbd"] = json!({"image": backup_image(backup), "snapshot": snapshot});
+    }
+}
+
+fn locate(plan: &mut Plan, pools: &Pools) {
+    let none = BTreeSet::new();
+    let [images, disks] = ["images", "disks"].map(|role| pools.get(role).unwrap_or(&none));
+    for image in plan.of_mut(Kind::Image) {
+        image["rbd"] = images.contains(field(image, "id")).into();
+    }
+    for server in plan.of_mut(Kind::Server) {
+        let prefix = format!("{}_disk", field(server, "id"));
+        server["rbd"] =
+            disks.range(prefix.clone()..).take_while(|name| name.starts_with(&prefix)).cloned().collect();
+    }
+    for volume in plan.of_mut(Kind::Volume) {
+        // A volume that has migrated keeps the name of its temporary copy.
+        let image = format!(
+            "volume-{}",
+            volume["os-vol-mig-status-attr:name_id"].as_str().unwrap_or(field(volume, "id"))
+        );
+        let section = field(volume, "os-vol-host-attr:host").split(['@', '#']).nth(1);
+        let holders = pools.iter().filter(|(_, names)| names.contains(&image));
+        let backends = holders.filter_map(|(role, _)| role.strip_prefix("backend:"));
+        if let Some(backend) = backends.min_by_key(|name| Some(*name) != section) {
+            volume["rbd"] = json!({"backend": backend, "image": image});
+        }
+    }
+}
+
+/// Completes the records that a source has listed.
+pub fn complete(plan: &mut Plan, amphorae: &[Value], hashes: &BTreeMap<String, String>, pools: &Pools) {
+    drop_machinery(plan, amphorae);
+    order(plan);
+    add_hashes(plan, hashes);
+    locate(plan, pools);
+    let mut groups = BTreeMap::new();
+    for group in plan.of_mut(Kind::ServerGroup) {
+        let members = group["members"].take();
+        let ids = members.as_array().into_iter().flatten().filter_map(Value::as_str);
+        groups.extend(ids.map(|server| (server.to_owned(), group["id"].clone())));
+    }
+    for server in plan.of_mut(Kind::Server) {
+        server["server_group"] = groups.remove(field(server, "id")).into();
+    }
+    for kind in Kind::ALL {
+        // These name the host that was asked, or repeat other records.
+        for record in plan.of_mut(*kind).iter_mut().filter_map(Value::as_object_mut) {
+            record.retain(|key, _| !matches!(key.as_str(), "links" | "fault"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_page_is_asked_of_the_same_host() {
+        let nova = json!({"servers_links": [{"rel": "previous", "href": "?x"}, {"rel": "next", "href": "http://inner/s?marker=7"}]});
+        assert_eq!(next_query(&nova, "servers").unwrap(), "marker=7");
+        assert_eq!(next_query(&json!({"next": "/v2/images?marker=8"}), "images").unwrap(), "marker=8");
+        assert_eq!(next_query(&json!({"links": {"next": null}}), "users"), None);
+    }
+
+    #[test]
+    fn records_find_their_data_and_stocks_machinery_is_left_out() {
+        let mut plan = Plan::default();
+        *plan.of_mut(Kind::Server) = vec![json!({"id": "s"}), json!({"id": "amphora"})];
+        *plan.of_mut(Kind::Port) =
+            vec![json!({"id": "p", "device_id": "amphora", "device_owner": "compute:nova"})];
+        *plan.of_mut(Kind::Project) =
+            vec![json!({"id": "b", "parent_id": "a"}), json!({"id": "a", "parent_id": "d"})];
+        *plan.of_mut(Kind::Volume) =
+            vec![json!({"id": "v", "os-vol-mig-status-attr:name_id": "w", "os-vol-host-attr:host": "h@b#x"})];
+        let pools =
+            [("disks", "s_disk s_disk.swap t_disk"), ("backend:a", "volume-w"), ("backend:b", "volume-w")];
+        let pools =
+            pools.map(|(role, names)| (role.to_owned(), names.split(' ').map(str::to_owned).collect()));
+        complete(&mut plan, &[json!({"compute_id": "amphora"})], &BTreeMap::new(), &pools.into());
+        assert_eq!(
+            [Kind::Server, Kind::Port, Kind::Project].map(|kind| plan.ids(kind).join(" ")),
+            ["s", "", "a b"]
+        );
+        assert_eq!(plan.of(Kind::Server)[0]["rbd"], json!(["s_disk", "s_disk.swap"]));
+        assert_eq!(plan.of(Kind::Volume)[0]["rbd"], json!({"backend": "b", "image": "volume-w"}));
+    }
+}

@@ -1,0 +1,147 @@
+//! After the records: routers and servers begin to run here, go back, or are committed.
+
+use crate::source::{BALANCER, NETWORK, OLD_COMPUTE, Source, each, encoded};
+use crate::target::{Target, findings, items, report};
+use cloud_api::import::BATCH_MAX;
+use import_core::{Finding, field};
+use runtime::say;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// What a handover is about.
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Units {
+    /// A router's name or id; may be repeated
+    #[arg(long)]
+    router: Vec<String>,
+    /// A server's name or id; may be repeated
+    #[arg(long)]
+    server: Vec<String>,
+    /// All that were imported
+    #[arg(long, conflicts_with_all = ["router", "server"], required_unless_present_any = ["router", "server"])]
+    all: bool,
+    /// Only list what goes together
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not wait for the servers
+    #[arg(long)]
+    no_wait: bool,
+}
+
+async fn units(target: &Target, selection: Value) -> anyhow::Result<Vec<Value>> {
+    Ok(items(&target.ask("POST", "/units", selection).await?, "units").cloned().collect())
+}
+
+impl Units {
+    async fn find(&self, target: &Target) -> anyhow::Result<Vec<Value>> {
+        units(target, json!({"routers": self.router, "servers": self.server})).await
+    }
+}
+
+fn line(unit: &Value) -> String {
+    let state = match (unit["is_waiting"] == true, unit["is_busy"] == true) {
+        (true, false) => "waiting",
+        (true, true) => "stopping",
+        (false, true) => "starting",
+        (false, false) => "here",
+    };
+    let [kind, id, name, reason] = ["kind", "id", "name", "reason"].map(|key| field(unit, key));
+    format!("{kind:<14}{id}  {state:<9} {name}  {reason}").trim_end().replace(char::is_control, "?")
+}
+
+fn print(units: &[Value]) -> anyhow::Result<()> {
+    Ok(units.iter().try_for_each(|unit| say::line(&line(unit)))?)
+}
+
+/// `loligo import status`.
+pub async fn status(target: &Target) -> anyhow::Result<()> {
+    print(&units(target, json!({})).await?)?;
+    let status = target.ask("GET", "/status", Value::Null).await?;
+    let count: u64 = status["records"]
+        .as_object()
+        .into_iter()
+        .flat_map(|all| all.values())
+        .filter_map(Value::as_u64)
+        .sum();
+    Ok(say::line(&format!("{count} imported records are not committed"))?)
+}
+
+/// Sends the units to a route, and waits until their servers rest.
+async fn turn(target: &Target, path: &str, selection: &Units, found: &[Value]) -> anyhow::Result<()> {
+    let mut refused = Vec::new();
+    for batch in found.chunks(BATCH_MAX) {
+        let ids: Vec<&str> = batch.iter().map(|unit| field(unit, "id")).collect();
+        refused.extend(findings(&target.ask("POST", path, json!({"ids": ids})).await?, "", batch));
+    }
+    let (mut told, mut since) = (BTreeSet::new(), Instant::now());
+    let now = loop {
+        let now = selection.find(target).await?;
+        let busy: Vec<&Value> = now.iter().filter(|unit| unit["is_busy"] == true).collect();
+        if busy.is_empty() || selection.no_wait {
+            break now;
+        }
+        // The operator may have to stop a guest, so this is said without a terminal, too.
+        let held = busy
+            .iter()
+            .filter(|unit| unit["reason"].is_string() && told.insert(field(unit, "id").to_owned()));
+        held.for_each(|unit| say::aside(&line(unit)));
+        if since.elapsed() > Duration::from_secs(30) {
+            say::aside(&format!(
+                "{} of {} are still busy; they go on if you interrupt this",
+                busy.len(),
+                now.len()
+            ));
+            since = Instant::now();
+        }
+        tokio::time::sleep(Duration::from_millis(250 + now.len() as u64 / 4)).await;
+    };
+    print(&now)?;
+    let failed = now.iter().filter(|unit| unit["is_busy"] == false && unit["reason"].is_string());
+    refused.extend(failed.map(|unit| Finding::new(true, field(unit, "kind"), unit, field(unit, "reason"))));
+    report(refused)
+}
+
+/// A guest shuts down in its own time, and its server here waits for that.
+async fn stop(source: &Source, unit: &Value) -> anyhow::Result<()> {
+    let (id, down) = (encoded(field(unit, "id")), json!({"admin_state_up": false}));
+    let (service, method, path, body) = match field(unit, "kind") {
+        "router" => (NETWORK, "PUT", format!("/v2.0/routers/{id}"), json!({"router": down})),
+        "load-balancer" => {
+            (BALANCER, "PUT", format!("/v2/lbaas/loadbalancers/{id}"), json!({"loadbalancer": down}))
+        }
+        _ => {
+            let server = source.get(OLD_COMPUTE, &format!("/servers/{id}"), "server").await?;
+            if server["status"] != "ACTIVE" || server["OS-EXT-STS:task_state"] == "powering-off" {
+                return Ok(());
+            }
+            (OLD_COMPUTE, "POST", format!("/servers/{id}/action"), json!({"os-stop": null}))
+        }
+    };
+    source.ask(service, method, &path, &body).await.map(drop)
+}
+
+/// `loligo import hand-over`.
+pub async fn hand_over(target: &Target, selection: &Units, source: Option<&Source>) -> anyhow::Result<()> {
+    let found = selection.find(target).await?;
+    if selection.dry_run {
+        return print(&found);
+    }
+    if let Some(source) = source {
+        each("stopping at the source", &found, async |unit| stop(source, unit).await).await?;
+    }
+    turn(target, "/hand-over", selection, &found).await
+}
+
+/// `loligo import hand-back`.
+pub async fn hand_back(target: &Target, selection: &Units) -> anyhow::Result<()> {
+    let found = selection.find(target).await?;
+    if selection.dry_run { print(&found) } else { turn(target, "/hand-back", selection, &found).await }
+}
+
+/// `loligo import commit`.
+pub async fn commit(target: &Target, force: bool) -> anyhow::Result<()> {
+    while target.ask("POST", "/commit", json!({"force": force})).await?["left"] != 0 {}
+    Ok(say::line("committed: never start the source on these pools again")?)
+}
