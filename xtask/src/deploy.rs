@@ -23,7 +23,7 @@ pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> 
     Ok(util::root().join(String::from_utf8(out.stdout)?.trim()))
 }
 
-/// Builds `target/package/loligo_VERSION_ARCH.deb`, with the program and the client library, and its repository.
+/// Builds `target/package/loligo_VERSION_ARCH.deb` of the program and the library, and its repository.
 pub fn package(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let program = util::take_value(&mut args, "--loligo")?;

@@ -1,15 +1,13 @@
 //! Servers that come from another cloud, with disks that its guests may still have open.
 
 use crate::place::{Need, place};
+use crate::tasks::AWAIT_DISKS;
 use crate::{create, guest, hardware, history, others, tasks};
 use cloud_state::compute::hardware::Properties;
-use cloud_state::compute::{DiskOrder, Imported, Server, Step, TaskState, VmState};
+use cloud_state::compute::{DiskOrder, Server, Step, TaskState, VmState};
 use cloud_state::{Ctx, State, When};
 use host_state::Power;
 use http_core::Fault;
-
-/// The step that ends when nobody has a server's disks open.
-const AWAIT_DISKS: Step = Step::Disks(DiskOrder::AwaitClosed { images: Vec::new(), is_reported: false });
 
 /// Stores a server with the hardware that these properties and its flavor give. True if that has a TPM.
 pub fn insert(state: &mut State, mut s: Server, image: &Properties) -> Result<bool, Fault> {
@@ -59,18 +57,4 @@ pub fn give_back(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault
 /// True while a server waits for others to close its disks.
 pub fn awaits_disks(state: &State, id: &str) -> bool {
     state.compute.servers.get(id).and_then(Server::step) == Some(&AWAIT_DISKS)
-}
-
-/// The step that must come before these. Until the commit the source can start its guest at any time, and
-/// RBD's lock does not stop two writers.
-pub(crate) fn first_step(state: &State, s: &Server, steps: &[(TaskState, Step)]) -> Option<Step> {
-    let boots = |step: &Step| {
-        matches!(step, Step::Host(Power::Running | Power::Paused) | Step::Restart { .. } | Step::Restore)
-    };
-    let is_needed = matches!(s.power, Power::Off | Power::Gone)
-        && matches!(s.desired.power, Power::Off | Power::Gone)
-        && steps.first().is_some_and(|(_, step)| *step != AWAIT_DISKS)
-        && steps.iter().any(|(_, step)| boots(step))
-        && state.compute.imported.get(&Imported::key_of("server", &s.id)).is_some();
-    is_needed.then_some(AWAIT_DISKS)
 }

@@ -8,8 +8,8 @@
 
 use crate::{agents, formats, guest, hardware, history, migrations, others};
 use cloud_state::compute::{
-    ConsolesBy, DesiredState, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy,
-    Source, Step, Task, TaskState, VmState,
+    ConsolesBy, DesiredState, DiskOrder, Imported, Leftover, LeftoversBy, NewDisk, Server, ServerFault,
+    ServersBy, Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
 use cloud_state::image::Image;
@@ -31,6 +31,9 @@ const JOB_PREFIX: &str = "server/";
 /// After so many tries in vain the host's trouble is shown as an error.
 pub const TRIES: u32 = 5;
 
+/// The step that ends when nobody has a server's disks open.
+pub const AWAIT_DISKS: Step = Step::Disks(DiskOrder::AwaitClosed { images: Vec::new(), is_reported: false });
+
 /// Begins a task for a server, and stores both. `then` is the server's state at its end; without one it is
 /// what the host says.
 pub fn begin(
@@ -48,7 +51,7 @@ pub fn begin(
         None => {}
     }
     if then != Some(VmState::Deleted) {
-        first.extend(crate::adopt::first_step(state, &s, &steps));
+        first.extend(before_imported_boot(state, &s, &steps));
         first.extend(end_of_rescue(&s, &steps, then));
         let task_state = steps.first().map_or(TaskState::Hidden, |(task_state, _)| *task_state);
         steps.splice(..0, first.into_iter().map(|step| (task_state, step)));
@@ -56,6 +59,20 @@ pub fn begin(
     s.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
     s.updated = now;
     enter(state, s, now);
+}
+
+/// Until an import is committed its source can start the guest at any time, and
+/// RBD's lock does not stop two writers.
+fn before_imported_boot(state: &State, s: &Server, steps: &[(TaskState, Step)]) -> Option<Step> {
+    let boots = |step: &Step| {
+        matches!(step, Step::Host(Power::Running | Power::Paused) | Step::Restart { .. } | Step::Restore)
+    };
+    let is_needed = matches!(s.power, Power::Off | Power::Gone)
+        && matches!(s.desired.power, Power::Off | Power::Gone)
+        && steps.first().is_some_and(|(_, step)| *step != AWAIT_DISKS)
+        && steps.iter().any(|(_, step)| boots(step))
+        && state.compute.imported.get(&Imported::key_of("server", &s.id)).is_some();
+    is_needed.then_some(AWAIT_DISKS)
 }
 
 /// The steps that take a server off its rescue disk, if a task stops or boots its guest. Else the guest's

@@ -1,8 +1,7 @@
 //! Octavia's records. A balancer's parts are made by the service's own routes, since their text reaches
 //! hosts. Each then gets the id that it had, before anything refers to it.
 
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_proxies::Call;
 use cloud_state::Halt;
 use cloud_state::balancer::{

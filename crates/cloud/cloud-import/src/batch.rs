@@ -1,6 +1,6 @@
 //! A list of records comes, each whole or not at all. One that has come is never written again.
 
-use crate::record::{Record, refuse};
+use crate::record::{Import, Record, refuse};
 use crate::{balancer, compute, identity, image, network, volume};
 use cloud_api::import::{Batch, Finding, Kind, Outcome, Rehearsal, Severity};
 use cloud_api::{NoContent, Success};
@@ -15,20 +15,6 @@ use levels::CloudLevel;
 const VOLATILE: &str = "status created created_at updated updated_at revision_number admin_state_up operating_status progress \
     provisioning_status host_status port_details OS-EXT-STS:power_state OS-EXT-STS:vm_state binding:host_id \
     binding:vif_type binding:vif_details last_active_at";
-
-/// What the function of a kind works with.
-pub struct Import<'a> {
-    pub ctx: &'a Ctx<'a>,
-    pub state: &'a mut State,
-    notes: Vec<String>,
-}
-
-impl Import<'_> {
-    /// Tells the operator of a difference.
-    pub fn note(&mut self, text: impl Into<String>) {
-        self.notes.push(text.into());
-    }
-}
 
 fn function(kind: Kind) -> fn(&mut Import<'_>, Record<'_>) -> Result<(), Fault> {
     match kind {

@@ -1,7 +1,6 @@
 //! Nova's records. A server comes shelved: with its disks and ports, and without a host.
 
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::State;
 use cloud_state::compute::hardware::{Bus, Drive, Properties};
 use cloud_state::compute::{

@@ -1,7 +1,6 @@
 //! Keystone's records. The source's roles, and its `admin`, take the places of those that every cloud has.
 
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::compute::{KeyPair, ServersBy};
 use cloud_state::identity::{
     AccessRule, Actor, Assignment, Credential, Endpoint, Extra, Group, GroupsBy, IMPORTED_HASH, Implied,

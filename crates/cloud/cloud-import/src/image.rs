@@ -1,7 +1,6 @@
 //! Glance's records. `rbd` says whether the pool has the image.
 
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::image::{Consent, Content, Image, Member, Status, Visibility};
 use http_core::Fault;
 

@@ -1,13 +1,27 @@
 //! [`Record`]: an object as stock's API shows it. A field that is null counts as absent.
 
 use cloud_api::is_uuid;
-use cloud_state::When;
 use cloud_state::network::Meta;
 use cloud_state::table::{Row, Table};
+use cloud_state::{Ctx, State, When};
 use http_core::Fault;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::str::FromStr;
+
+/// What the function of a kind works with.
+pub struct Import<'a> {
+    pub ctx: &'a Ctx<'a>,
+    pub state: &'a mut State,
+    pub notes: Vec<String>,
+}
+
+impl Import<'_> {
+    /// Tells the operator of a difference.
+    pub fn note(&mut self, text: impl Into<String>) {
+        self.notes.push(text.into());
+    }
+}
 
 /// Why a record cannot come.
 pub fn refuse<T>(why: impl Into<String>) -> Result<T, Fault> {

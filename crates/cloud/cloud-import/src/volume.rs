@@ -1,7 +1,6 @@
 //! Cinder's records. `rbd` says where the importer has found the data.
 
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::volume::{
     Attachment, Backup, Bond, CopyStatus, Placement, Qos, Quota, Sharing, Snapshot, Status, TypesBy, Volume,
     VolumeType, VolumesBy,

@@ -1,6 +1,6 @@
 //! A login in openstacksdk's `clouds.yaml`.
 
-use anyhow::{Context, anyhow, bail, ensure};
+use crate::check;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -27,12 +27,12 @@ pub struct Cloud {
 }
 
 /// The entry with this name, or the only one. `secure` is the text of `secure.yaml`, which adds to it.
-pub fn parse(text: &str, secure: Option<&str>, name: Option<&str>) -> anyhow::Result<Cloud> {
+pub fn parse(text: &str, secure: Option<&str>, name: Option<&str>) -> Result<Cloud, String> {
     // The library's own message would quote the line, which may have the password.
     let read = |text| {
         serde_saphyr::from_str::<File>(text).map_err(|e| match e.location() {
-            Some(at) => anyhow!("line {}, column {} is not as in a clouds.yaml", at.line(), at.column()),
-            None => anyhow!("it has no `clouds:`"),
+            Some(at) => format!("line {}, column {} is not as in a clouds.yaml", at.line(), at.column()),
+            None => "it has no `clouds:`".to_owned(),
         })
     };
     let mut clouds = read(text)?.clouds;
@@ -40,14 +40,17 @@ pub fn parse(text: &str, secure: Option<&str>, name: Option<&str>) -> anyhow::Re
     let name = match (name, &names[..]) {
         (Some(name), _) => name,
         (None, [only]) => only,
-        (None, _) => bail!("name one of its clouds with --os-cloud: {}", names.join(", ")),
+        (None, _) => return Err(format!("name one of its clouds with --os-cloud: {}", names.join(", "))),
     };
     let mut cloud =
-        clouds.remove(name).with_context(|| format!("it has no cloud {name}, but {}", names.join(", ")))?;
-    let secrets =
-        secure.map(read).transpose().context("secure.yaml")?.and_then(|mut file| file.clouds.remove(name));
+        clouds.remove(name).ok_or_else(|| format!("it has no cloud {name}, but {}", names.join(", ")))?;
+    let secrets = secure
+        .map(read)
+        .transpose()
+        .map_err(|why| format!("secure.yaml: {why}"))?
+        .and_then(|mut file| file.clouds.remove(name));
     cloud.auth.extend(secrets.into_iter().flat_map(|secrets| secrets.auth));
-    ensure!(cloud.verify != Some(false), "`verify: false` would send the password to anybody: give `cacert`");
+    check(cloud.verify != Some(false), "`verify: false` would send the password to anybody: give `cacert`")?;
     cloud.login().and(cloud.keystone())?;
     Ok(cloud)
 }
@@ -56,17 +59,17 @@ impl Cloud {
     fn get(&self, key: &str) -> Option<&str> {
         self.auth.get(key)?.as_deref()
     }
-    fn need(&self, key: &str) -> anyhow::Result<&str> {
-        self.get(key).with_context(|| format!("`auth` has no `{key}`"))
+    fn need(&self, key: &str) -> Result<&str, String> {
+        self.get(key).ok_or_else(|| format!("`auth` has no `{key}`"))
     }
 
     /// The URL of Keystone's API v3.
-    pub fn keystone(&self) -> anyhow::Result<String> {
+    pub fn keystone(&self) -> Result<String, String> {
         Ok(format!("{}/v3", self.need("auth_url")?.trim_end_matches('/').trim_end_matches("/v3")))
     }
 
     /// A user or a project: by its id, or by its name and domain.
-    fn named(&self, what: &str, names: [&str; 2]) -> anyhow::Result<Value> {
+    fn named(&self, what: &str, names: [&str; 2]) -> Result<Value, String> {
         if let Some(id) = self.get(&format!("{what}_id")) {
             return Ok(json!({"id": id}));
         }
@@ -81,7 +84,7 @@ impl Cloud {
     }
 
     /// The body that gets a token.
-    pub fn login(&self) -> anyhow::Result<Value> {
+    pub fn login(&self) -> Result<Value, String> {
         match self.auth_type.as_deref().unwrap_or("password") {
             "password" | "v3password" => {
                 let mut user = self.named("user", ["username", "user_name"])?;
@@ -99,9 +102,9 @@ impl Cloud {
                     json!({"auth": {"identity": {"methods": ["application_credential"], "application_credential": credential}}}),
                 )
             }
-            other => {
-                bail!("the auth_type {other} is not supported: use a password or an application credential")
-            }
+            other => Err(format!(
+                "the auth_type {other} is not supported: use a password or an application credential"
+            )),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The file with the hashes of passwords and application credentials: an id and a hash in each line.
 
-use anyhow::{bail, ensure};
+use crate::check;
 use std::collections::BTreeMap;
 
 /// The beginnings of the hashes that the cloud can check.
@@ -8,18 +8,18 @@ pub const SCHEMES: [&str; 6] = ["$2a$", "$2b$", "$2y$", "$bcrypt-sha256$", "$scr
 
 /// By ids. It takes what the clients of MariaDB and PostgreSQL print: tabs, tables or CSV, with or without a
 /// head. Of two lines with one id the later counts.
-pub fn parse(text: &str) -> anyhow::Result<BTreeMap<String, String>> {
+pub fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
     let is_frame = |c: char| c.is_whitespace() || "|,;\"'".contains(c);
     let mut hashes = BTreeMap::new();
     for (n, line) in text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with('#')) {
         let Some(at) = line.find('$') else { continue };
         let [id, hash] = [&line[..at], &line[at..]].map(|part| part.trim_matches(is_frame));
         if id.is_empty() || id.contains(is_frame) || hash.contains(|c: char| c != ',' && is_frame(c)) {
-            bail!("line {} is not an id and a hash", n + 1);
+            return Err(format!("line {} is not an id and a hash", n + 1));
         }
         hashes.insert(id.to_owned(), hash.to_owned());
     }
-    ensure!(!hashes.is_empty(), "it has no line with an id and a hash");
+    check(!hashes.is_empty(), "it has no line with an id and a hash")?;
     Ok(hashes)
 }
 

@@ -3,8 +3,8 @@
 //! Its disks become volumes that keep their images' names. Each id derives from the guest's SMBIOS id, so a
 //! second run finds the records of the first.
 
+use crate::check;
 use crate::{Finding, Plan};
-use anyhow::{Context, bail, ensure};
 use cloud_api::import::Kind;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
@@ -77,7 +77,7 @@ pub struct Guest {
 
 impl Guest {
     /// Reads the text of a configuration file, or of `qm config`.
-    pub fn parse(text: &str) -> anyhow::Result<Guest> {
+    pub fn parse(text: &str) -> Result<Guest, String> {
         let (mut values, mut comments, mut notes) = (BTreeMap::new(), Vec::new(), Vec::new());
         for (n, line) in text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty()) {
             if line.starts_with('[') {
@@ -94,23 +94,22 @@ impl Guest {
                 let (key, value) = line
                     .split_once(':')
                     .filter(|(key, _)| is_key(key))
-                    .with_context(|| format!("line {} is not `key: value`", n + 1))?;
-                ensure!(
+                    .ok_or_else(|| format!("line {} is not `key: value`", n + 1))?;
+                check(
                     values.insert(key.to_owned(), value.trim().to_owned()).is_none(),
-                    "line {}: {key} is there twice",
-                    n + 1
-                );
+                    &format!("line {}: {key} is there twice", n + 1),
+                )?;
             }
         }
         let id =
             values.get("smbios1").and_then(|value| uuid::Uuid::parse_str(options(value).get("uuid")?).ok());
         let id = id
-            .context("it has no `smbios1: uuid=...`, which every guest of QEMU has; containers cannot come")?
+            .ok_or("it has no `smbios1: uuid=...`, which every guest of QEMU has; containers cannot come")?
             .to_string();
         if let Some(key) =
             ["lock", "template"].into_iter().find(|key| values.get(*key).is_some_and(|value| value != "0"))
         {
-            bail!("it has `{key}`: only a guest that could start now can come");
+            return Err(format!("it has `{key}`: only a guest that could start now can come"));
         }
         let description = comments.join("\n");
         let mut guest = Guest { values, description, id, disks: Vec::new(), cards: Vec::new(), notes };
@@ -122,7 +121,7 @@ impl Guest {
         self.values.get(key).map_or("", String::as_str)
     }
 
-    fn read_devices(&mut self) -> anyhow::Result<()> {
+    fn read_devices(&mut self) -> Result<(), String> {
         let mut keys: Vec<&String> = self.values.keys().collect();
         keys.sort_by_key(|key| (stem(key), key.len()));
         for key in keys {
@@ -135,7 +134,7 @@ impl Guest {
                 "virtio" | "scsi" | "sata" | "ide" => {
                     let Some((storage, name)) = main.split_once(':').filter(|_| !main.starts_with('/'))
                     else {
-                        bail!("{key} is a device of its host: move it to Ceph");
+                        return Err(format!("{key} is a device of its host: move it to Ceph"));
                     };
                     // A linked clone is written as its parent, a slash, and its own name.
                     let image = name.rsplit('/').next().unwrap_or(name).to_owned();
@@ -146,9 +145,9 @@ impl Guest {
                     let (named, mac) = all
                         .iter()
                         .find(|(_, value)| is_mac(value))
-                        .with_context(|| format!("{key} has no MAC address"))?;
+                        .ok_or_else(|| format!("{key} has no MAC address"))?;
                     let model = if *named == "macaddr" { all.get("model").unwrap_or(&main) } else { named };
-                    let bridge = all.get("bridge").with_context(|| format!("{key} has no bridge"))?;
+                    let bridge = all.get("bridge").ok_or_else(|| format!("{key} has no bridge"))?;
                     let bridge = all.get("tag").map_or(bridge.to_string(), |tag| format!("{bridge}.{tag}"));
                     let config = options(self.get(&key.replace("net", "ipconfig")));
                     let addresses = ["ip", "ip6"]
@@ -179,14 +178,14 @@ impl Guest {
                 _ => self.notes.push(format!("It comes without {key}.")),
             }
         }
-        ensure!(!self.disks.is_empty(), "it has no disk");
+        check(!self.disks.is_empty(), "it has no disk")?;
         let boot = options(self.get("boot")).get("order").copied().unwrap_or(self.get("bootdisk")).to_owned();
         self.disks.sort_by_key(|disk| boot.split(';').position(|key| key == disk.key).unwrap_or(usize::MAX));
         Ok(())
     }
 
     /// The image properties that give its hardware.
-    fn properties(&self) -> anyhow::Result<Map<String, Value>> {
+    fn properties(&self) -> Result<Map<String, Value>, String> {
         let (machine, efi) = (options(self.get("machine")), options(self.get("efidisk0")));
         let is_q35 = machine.get("").or(machine.get("type")).is_some_and(|name| name.contains("q35"));
         let (is_uefi, agent) = (self.get("bios") == "ovmf", options(self.get("agent")));
@@ -194,13 +193,17 @@ impl Guest {
             _ if self.disks.iter().all(|disk| stem(&disk.key) != "scsi") => None,
             "virtio-scsi-pci" | "virtio-scsi-single" => Some("virtio-scsi"),
             "lsi" | "" => Some("lsilogic"),
-            other => bail!("this cloud lacks the controller scsihw: {other}; change it to virtio-scsi-pci"),
+            other => {
+                return Err(format!(
+                    "this cloud lacks the controller scsihw: {other}; change it to virtio-scsi-pci"
+                ));
+            }
         };
         let model = self.cards.first().map(|card| card.model.as_str());
-        ensure!(
+        check(
             self.cards.iter().all(|card| Some(card.model.as_str()) == model),
-            "its cards have different models: give them one"
-        );
+            "its cards have different models: give them one",
+        )?;
         let (sockets, cores) = (self.number("sockets", 1)?.to_string(), self.number("cores", 1)?.to_string());
         let has_topology = self.get("vcpus").is_empty();
         let all = [
@@ -227,10 +230,10 @@ impl Guest {
             .unwrap_or("sata")
     }
 
-    fn number(&self, key: &str, default: u32) -> anyhow::Result<u32> {
+    fn number(&self, key: &str, default: u32) -> Result<u32, String> {
         let all = options(self.get(key));
         let text = all.get("").or(all.get("current")).filter(|text| !text.is_empty());
-        text.map_or(Ok(default), |text| text.parse().with_context(|| format!("{key}: {text} is no number")))
+        text.map_or(Ok(default), |text| text.parse().map_err(|_| format!("{key}: {text} is no number")))
     }
 
     fn derived_id(&self, what: &str) -> String {
@@ -239,7 +242,7 @@ impl Guest {
     }
 
     /// Its ports, volumes, flavor and server.
-    pub fn plan(&self, places: Places) -> anyhow::Result<Plan> {
+    pub fn plan(&self, places: Places) -> Result<Plan, String> {
         let Places { owner: [project, user], disks, cards, now } = places;
         let (mut plan, properties) = (Plan::default(), self.properties()?);
         let name = self.values.get("name").unwrap_or(&self.id);

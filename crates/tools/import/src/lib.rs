@@ -4,19 +4,15 @@
 //! - `source`: a patient session with an OpenStack. `openstack`: all that is read of it.
 //! - `proxmox`: finds the places for a guest. `target`: this cloud. `handover`: the steps after the records.
 
+mod files;
 mod handover;
 mod openstack;
 mod proxmox;
 mod source;
 mod target;
 
-use anyhow::Context;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use target::Target;
-
-/// That of the hashes of a million users.
-const FILE_BYTES_MAX: u64 = 128 << 20;
 
 /// The command line.
 #[derive(clap::Args)]
@@ -69,27 +65,12 @@ enum Command {
     },
 }
 
-/// Reads one of the operator's files.
-fn read<T>(path: &Path, parse: impl FnOnce(&str) -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let whole = || {
-        let mut bytes = Vec::new();
-        std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        anyhow::ensure!(
-            bytes.len() as u64 <= FILE_BYTES_MAX,
-            "it has more than {} MiB",
-            FILE_BYTES_MAX >> 20
-        );
-        parse(&import_core::text(&bytes).context("it is no text in UTF-8 or UTF-16")?)
-    };
-    whole().with_context(|| path.display().to_string())
-}
-
 /// Runs it.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let target = async || Target::open(&args.openrc).await;
     match args.command {
         Command::Openstack { clouds_yaml, os_cloud, hashes, dry_run } => {
-            let hashes = hashes.map(|path| read(&path, import_core::hashes::parse)).transpose()?;
+            let hashes = hashes.map(|path| files::read(&path, import_core::hashes::parse)).transpose()?;
             let source = source::Source::open(&clouds_yaml, os_cloud.as_deref()).await?;
             openstack::import(&source, &target().await?, hashes, dry_run).await
         }

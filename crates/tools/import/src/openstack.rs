@@ -49,7 +49,7 @@ const LISTS: &[(Kind, Service, &str, &str, bool)] = &[
     (Kind::Backup, VOLUME, "/backups/detail?all_tenants=1&limit=500", "backups", true),
 ];
 
-/// Lists below each record of another kind: the kind, its parent, the field for the parent's id, and the list.
+/// Lists below each record of a kind: their kind, that one, the field for its id, and the list.
 const CHILDREN: &[(Kind, Kind, &str, Service, &str, &str)] = &[
     (Kind::Role, Kind::Domain, "domain_id", IDENTITY, "/roles?domain_id={}", "roles"),
     (Kind::User, Kind::Domain, "domain_id", IDENTITY, "/users?domain_id={}", "users"),

@@ -98,7 +98,7 @@ async fn place_card(target: &Target, args: &Args, card: &Card) -> anyhow::Result
 }
 
 pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
-    let (guest, pools) = (crate::read(&args.file, Guest::parse)?, target.pools().await?);
+    let (guest, pools) = (crate::files::read(&args.file, Guest::parse)?, target.pools().await?);
     let owner = [find(target, "/identity/v3/projects", &args.project).await?, target.api.user.clone()];
     let mut places =
         Places { owner, disks: Vec::new(), cards: Vec::new(), now: http_core::time::zulu(System::now()) };
@@ -113,5 +113,13 @@ pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
     for card in &guest.cards {
         places.cards.push(place_card(target, &args, card).await?);
     }
-    target.import(guest.plan(places).with_context(|| args.file.display().to_string())?, args.dry_run).await
+    target
+        .import(
+            guest
+                .plan(places)
+                .map_err(anyhow::Error::msg)
+                .with_context(|| args.file.display().to_string())?,
+            args.dry_run,
+        )
+        .await
 }

@@ -94,14 +94,15 @@ pub struct Source {
 impl Source {
     pub async fn open(path: &Path, name: Option<&str>) -> anyhow::Result<Source> {
         let beside = path.with_file_name("secure.yaml");
-        let secure = beside.exists().then(|| crate::read(&beside, |text| Ok(text.to_owned()))).transpose()?;
-        let cloud = crate::read(path, |text| clouds::parse(text, secure.as_deref(), name))?;
+        let secure =
+            beside.exists().then(|| crate::files::read(&beside, |text| Ok(text.to_owned()))).transpose()?;
+        let cloud = crate::files::read(path, |text| clouds::parse(text, secure.as_deref(), name))?;
         let cas = cloud
             .cacert
             .as_ref()
-            .map(|path| crate::read(path.as_ref(), |text| Ok(text.to_owned())))
+            .map(|path| crate::files::read(path.as_ref(), |text| Ok(text.to_owned())))
             .transpose()?;
-        let (keystone, region) = (cloud.keystone()?, cloud.region_name.clone());
+        let (keystone, region) = (cloud.keystone().map_err(anyhow::Error::msg)?, cloud.region_name.clone());
         let mut source = Source { cloud, cas, token: RefCell::default(), endpoints: BTreeMap::new(), region };
         source.add("identity", &keystone)?;
         let about = source.log_in().await?;
@@ -147,8 +148,10 @@ impl Source {
     }
 
     async fn log_in(&self) -> anyhow::Result<Value> {
-        let ((client, base), body) =
-            (&self.endpoints["identity"], Bytes::from(self.cloud.login()?.to_string()));
+        let ((client, base), body) = (
+            &self.endpoints["identity"],
+            Bytes::from(self.cloud.login().map_err(anyhow::Error::msg)?.to_string()),
+        );
         let (path, headers) = (format!("{base}/auth/tokens"), [("content-type", "application/json")]);
         let what = format!("the login at {}", client.authority());
         let answer =
@@ -242,7 +245,7 @@ impl Source {
         Ok(self.pages(service, path, key).await?.unwrap_or_default())
     }
 
-    /// The same for a list that each such service has, so that a wrong endpoint does not pass for an empty cloud.
+    /// For a list that each such service has: a wrong endpoint must not pass for an empty cloud.
     pub async fn main_list(&self, service: Service, path: &str, key: &str) -> anyhow::Result<Vec<Value>> {
         let is_offered = service.0.iter().any(|kind| self.endpoints.contains_key(*kind));
         let found = self.pages(service, path, key).await?.or_else(|| (!is_offered).then(Vec::new));

@@ -42,7 +42,7 @@ impl Progress {
     }
 }
 
-/// One line that follows long work. It prints nothing unless stderr is a terminal, and clears its line at the end.
+/// One line on a terminal that follows long work, and is cleared at its end.
 pub struct Meter {
     what: String,
     total: u64,

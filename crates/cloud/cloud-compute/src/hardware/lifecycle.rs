@@ -108,7 +108,7 @@ pub fn create(
     s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
 }
 
-/// Gives an imported server its hardware. A disk whose name is not of the usual bus is on the one of its name.
+/// Gives an imported server its hardware. A disk's name may tell another bus than the usual one.
 pub fn adopt(state: &mut State, s: &mut Server, image: &Properties) -> Result<(), Fault> {
     profile::check_flavor(&s.size.specs)?;
     take_image(s, image)?;

@@ -2,8 +2,7 @@
 
 pub mod ports;
 
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_network::checks;
 use cloud_state::network::{
     ALL_PROJECTS, Access, BandwidthRule, Group, GroupRule, GroupsBy, Mode, Network, NetworksBy, ObjectType,

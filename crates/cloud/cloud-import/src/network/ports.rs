@@ -1,8 +1,7 @@
 //! Ports, and what is made of them: trunks, routers and floating addresses. None is on a host yet.
 
 use super::{qos_of, routes};
-use crate::batch::Import;
-use crate::record::{Record, check_new, need, refuse};
+use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_network::checks;
 use cloud_state::network::{
     Fixed, Floating, Gateway, INTERFACE, Pair, Port, PortForwarding, PortsBy, Router, Tables, Target, Trunk,

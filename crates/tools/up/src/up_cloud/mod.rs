@@ -132,7 +132,7 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
     Ok(())
 }
 
-/// Installs the packages that are missing. It comes first, so that one that cannot be had leaves nothing running.
+/// Installs the packages that are missing. It comes first, so a failure leaves nothing running.
 pub fn install(settings: &Settings) -> anyhow::Result<()> {
     if settings.hypervisor == Hypervisor::Fake {
         return Ok(());
