@@ -403,7 +403,12 @@ impl Cloud {
         let request = &ask.request;
         let alias = if service.kind == compute::SERVICE.kind { compute::Alias::of(path) } else { None };
         let path = alias.as_ref().map_or(path, |alias| &alias.path);
-        let version = service.microversions.map(|m| m.of(request)).transpose()?;
+        // `cinder` asks for the list of versions with the newest one that it knows.
+        let lists_versions = service.form == Form::Keyed && matches!(path, "" | "/");
+        let version = service
+            .microversions
+            .map(|m| m.of(request).or_else(|e| lists_versions.then_some(m.min).ok_or(e)));
+        let version = version.transpose()?;
         let version = alias.as_ref().and_then(|alias| alias.version).or(version);
         // (Only Keystone and Neutron answer HEAD where there is a GET.)
         let has_head = !matches!(service.form, Form::Keyed | Form::Image);

@@ -186,3 +186,11 @@ fn the_first_format_level_refuses_what_it_cannot_hold() {
     refused(&mut s, r#"POST /volumes {"volume":{"size":1,"volume_type":"k"}}"#, "No valid backend");
     assert_eq!(ask(&mut s, "member", "GET /groups/detail", 200)["groups"], serde_json::json!([]));
 }
+
+#[test]
+fn a_newer_client_learns_the_versions() {
+    let mut scene = Scene::default();
+    let mut status = |path: &str| scene.ask("nobody", &format!("GET@999 {path}")).status;
+    // (Placement's clients learn them from the refusal.)
+    assert_eq!(["/volume/", "/compute", "/volume/v3/", "/placement/"].map(&mut status), [300, 200, 406, 406]);
+}
