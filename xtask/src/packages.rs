@@ -176,7 +176,8 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
 
 const UNPACK_KERNEL: &str = r#"apt-get -qq update
 kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
-apt-get -qq download "$kernel" busybox-static open-iscsi libopeniscsiusr libisns0
+isns=$(apt-cache depends open-iscsi | grep -om1 'libisns.*')
+apt-get -qq download "$kernel" busybox-static open-iscsi libopeniscsiusr "$isns"
 for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done
 for folder in bin lib sbin; do [ -e $folder ] || ln -s usr/$folder .; done
 depmod -b . "$(ls lib/modules)""#;

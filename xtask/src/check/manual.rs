@@ -14,11 +14,11 @@ const BUDGETS: &[(&str, usize)] = &[
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
-    ("docs/operate/", 9_950),
+    ("docs/operate/", 10_700),
     ("docs/storage/", 4_950),
-    ("docs/cloud/", 8_700),
-    ("docs/reference/", 20_200),
-    ("docs/design/", 19_975),
+    ("docs/cloud/", 8_800),
+    ("docs/reference/", 20_600),
+    ("docs/design/", 20_300),
     ("docs/develop/", 2_800),
 ];
 

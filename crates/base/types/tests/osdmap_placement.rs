@@ -218,10 +218,13 @@ fn truncated_and_spoiled_maps_are_errors_not_panics() {
 
 #[test]
 fn an_upmapped_primary_changes_places_with_the_first_osd() {
-    let map = random_map(1);
-    let pgs = map.pools.iter().filter(|(_, pool)| pool.can_shift_osds()).map(|(id, _)| PgId::new(id.0, 0));
-    let (pg, mut osds) =
-        pgs.map(|pg| (pg, map.pg_to_raw_upmap(pg))).find(|(_, osds)| osds.len() > 1).unwrap();
+    let with_replicas = |map: OsdMap| {
+        let pgs =
+            map.pools.iter().filter(|(_, pool)| pool.can_shift_osds()).map(|(id, _)| PgId::new(id.0, 0));
+        let (pg, osds) = pgs.map(|pg| (pg, map.pg_to_raw_upmap(pg))).find(|(_, osds)| osds.len() > 1)?;
+        Some((map, pg, osds))
+    };
+    let (map, pg, mut osds) = (1..100).map(random_map).find_map(with_replicas).unwrap();
     let features = denc::Features(types::features::SUPPORTED);
     let mut inc = OsdMapIncremental::after(&map, Utime::ZERO);
     inc.new_pg_upmap_primary.insert(pg, osds[1]);

@@ -54,7 +54,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
     change(Post, "/agents/{host}/ceph-addresses", Everybody, fence::report_addresses),
     change(Post, "/agents/{host}/password", Everybody, password::post),
-    change(Post, "/agents/{host}/tpm", Everybody, crate::tpm::post),
+    route!(Post, "/agents/{host}/tpm", Everybody, crate::tpm::post),
     read("/agents/{host}/ca-proof", Everybody, tls::ca_proof),
     read("/agents/{host}/console-certificate", Everybody, tls::console_certificate),
     // Upgrades.

@@ -1,11 +1,12 @@
 //! The state of guests' TPMs. It lies in a file on a server's host, and this copy leads it to the next one.
 
-use crate::agents::{body, host};
+use crate::agents::host;
+use cloud_api::NoContent;
+use cloud_api::compute::operator::ReportTpm;
+use cloud_route::Deferred;
 use cloud_state::compute::{Server, TpmState};
-use cloud_state::{Ctx, Reply, State};
-use host_state::TpmReport;
+use cloud_state::{Ctx, Halt, State};
 use host_state::source::Credential;
-use http_core::Answer;
 use levels::CloudLevel;
 
 /// For the server's host.
@@ -14,15 +15,16 @@ pub fn of(state: &State, s: &Server) -> Option<Credential> {
 }
 
 /// `POST /agents/{host}/tpm`. The report of a host that has lost the server is dropped.
-pub fn post(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (host, report) = (host(ctx, state)?.name, body::<TpmReport>(ctx)?);
+pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportTpm>) -> Result<NoContent, Halt> {
+    let (host, report) = (host(ctx, state)?.name, report.0?);
     state.check_level(CloudLevel::V3, "TPMs")?;
-    let (all, new) = (&mut state.compute, TpmState { server: report.server, state: report.state });
+    let (all, new) =
+        (&mut state.compute, TpmState { server: report.server, state: Credential(report.state) });
     let is_there =
         all.servers.get(&new.server).is_some_and(|s| s.ended.is_none() && s.host.as_ref() == Some(&host));
     if is_there && !all.is_fencing(&host) && all.tpms.get(&new.server) != Some(&new) {
         all.tpms.put(new);
         all.touch(&host);
     }
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }

@@ -12,10 +12,10 @@ use cloud_state::volume::{Backup, CopyStatus, Snapshot, Volume};
 use http_core::Fault;
 
 /// The id of a changed record that `harms` blames. It gets the record before, and after if it is left.
-fn blamed<'t, R: Row>(
-    [before, after]: [&'t Table<R>; 2],
+fn blamed<R: Row>(
+    [before, after]: [&Table<R>; 2],
     harms: impl Fn(&str, Option<&R>, Option<&R>) -> bool,
-) -> Option<&'t str> {
+) -> Option<&str> {
     after.changed_keys().find(|id| harms(id, before.get(id), after.get(id)))
 }
 

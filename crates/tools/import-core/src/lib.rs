@@ -34,3 +34,22 @@ fn check(holds: bool, otherwise: &str) -> Result<(), String> {
 pub fn field<'v>(record: &'v serde_json::Value, key: &str) -> &'v str {
     record[key].as_str().unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    const WORDS: &str = "(smbios1: uuid=0f9a2b64-1d6c-4c0e-9f0a-3d1f0c1b2a3e\n|scsi0|net0|cores|boot|clouds|auth|\\$2b|\
+        bridge=|c:vm-1|[0-9A-F:]{17}|[:,=/;|\"\\[{&*# \né-]|: |4294967295){0,40}";
+
+    proptest! {
+        #[test]
+        fn no_file_makes_a_parser_panic(text in WORDS) {
+            let _ = (crate::hashes::parse(&text), crate::clouds::parse(&text, None, None));
+            if let Ok(guest) = crate::proxmox::Guest::parse(&text) {
+                let (disks, cards) = (vec![Default::default(); guest.disks.len()], Vec::new());
+                let _ = guest.plan(crate::proxmox::Places { owner: Default::default(), disks, cards, now: String::new() });
+            }
+        }
+    }
+}

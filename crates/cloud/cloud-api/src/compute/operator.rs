@@ -1,6 +1,6 @@
-//! The bodies of loligo's own calls for operators.
+//! The bodies of loligo's own calls for operators and agents.
 
-use crate::{Between, Flag, choice, request, response};
+use crate::{Between, Flag, Text, choice, request, response};
 
 choice! {
     /// The steps that replace the cloud's CAs: new ones are trusted, then used, and then trusted alone.
@@ -22,6 +22,11 @@ request! {
         step: CaStep,
         /// Also if a host's agent does not know the new CA.
         force: Option<Flag>,
+    }
+    /// An agent's `POST /agents/{host}/tpm`, as `host_state::TpmReport`.
+    pub struct ReportTpm: Closed {
+        server: Text<1, 255>,
+        state: Text<1, { 1 << 17 }>,
     }
 }
 

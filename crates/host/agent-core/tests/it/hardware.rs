@@ -225,7 +225,7 @@ fn a_boot_volume_brings_its_image_metadata_and_mappings_choose_buses() {
 fn what_would_not_be_obeyed_is_refused_by_name() {
     let mut w = world();
     let id = server_of(&mut w, json!({"os_require_quiesce": "yes"}));
-    let (tpm, action) = (image(&mut w, json!({"hw_tpm_version": "2.0"})), format!("{SERVERS}/{id}/action"));
+    let (tpm, action) = (image(&mut w, json!({"hw_tpm_version": "1.2"})), format!("{SERVERS}/{id}/action"));
     set_specs(&mut w, "large", json!({"hw:mem_page_size": "large"}));
     refused(&request(&mut w, json!({"imageRef": tpm})), 400, "hw_tpm_version");
     for (body, status, naming) in [
