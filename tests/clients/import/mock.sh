@@ -8,7 +8,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 
 # Sockets lie below it, so its path must be short.
 home=$(mktemp -d /tmp/mock.XXXXXX)
-trap 'for cloud in "$home"/*/; do "$LOLIGO" down --dir "$cloud" >/dev/null 2>&1 || :; done; rm -rf "$T" "$home"' EXIT
+stop_all() { for cloud in "$home"/*/; do "$LOLIGO" down --dir "$cloud" >/dev/null 2>&1 || :; done; }
+trap 'stop_all; rm -rf "$T" "$home"' EXIT
 unset CEPH_CONF
 PYTHONPATH=$here/support:$here/.. /usr/bin/python3 -B "$here/kills.py" "$home"
 say ok

@@ -314,7 +314,9 @@ fn check_pgs(map: &Value, pgs: &Value, wanted: &str, passes: impl Fn(&str) -> bo
     };
     let is_good = |pg: &&Value| {
         let state = text(&pg["state"]);
-        state.starts_with("active") && passes(state) && list(&pg["acting"]).iter().all(|id| is_fresh(pg, id))
+        // An erasure coded PG keeps the place of a missing shard.
+        let mut acting = list(&pg["acting"]).iter().filter(|id| **id != types::OsdId::NONE.0);
+        state.starts_with("active") && passes(state) && acting.all(|id| is_fresh(pg, id))
     };
     let pgs = list(&pgs["pg_stats"]);
     let all: u64 = list(&map["pools"]).iter().filter_map(|p| p["pg_num"].as_u64()).sum();
@@ -346,5 +348,12 @@ mod tests {
         assert!(!holds(1, 10, 1, "active+clean"), "its OSD has started anew since");
         assert!(!holds(1, 9, 2, "active+clean"), "a PG has not reported");
         assert!(!holds(1, 9, 1, "stale+active+clean") && !holds(1, 9, 1, "activating"));
+    }
+
+    #[test]
+    fn a_missing_shard_needs_no_report() {
+        let map = json!({"pools": [{"pg_num": 1}], "osds": [{"osd": 0, "up": 1, "up_from": 9}]});
+        let pg = json!({"state": "active+undersized", "acting": [i32::MAX, 0], "reported_epoch": 9});
+        check_pgs(&map, &json!({"pg_stats": [pg]}), "active", |_| true).unwrap();
     }
 }
