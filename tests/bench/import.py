@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, "tests/clients/import/support")
-from mock import Site, Target  # noqa: E402
+from mock_site import Site, Target  # noqa: E402
 
 HOME, ROUNDS = Path(sys.argv[1]), 3
 

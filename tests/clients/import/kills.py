@@ -6,7 +6,7 @@ import signal
 import sys
 from pathlib import Path
 
-from mock import FLAVOR, Site, Target, id_of
+from mock_site import FLAVOR, Site, Target, id_of
 from o_http import Cloud, same, wait
 
 HOME, IMPORT = Path(sys.argv[1]), "openstack clouds.yaml --hashes hashes"
@@ -54,7 +54,8 @@ def kills_change_nothing(site, calm):
 
 def refusals_are_named(site, calm):
     print("-- what cannot come is named, and a dry run stores nothing", flush=True)
-    project, user, inner = id_of("projects", "p0"), id_of("users", "p0"), (id_of("networks", "p0"), id_of("subnets", "p0"), "10.0.")
+    project, user = id_of("projects", "p0"), id_of("users", "p0")
+    inner = (id_of("networks", "p0"), id_of("subnets", "p0"), "10.0.")
     site.server(900, project, user, inner, flavor=FLAVOR | {"extra_specs": {"hw:cpu_policy": "dedicated"}})
     site.server(901, project, user, inner, status="VERIFY_RESIZE")
     site.server(902, project, user, inner)

@@ -24,7 +24,8 @@ def say(text):
 def start_ceph(home):
     sh(f"""ip link set lo up; mkdir {home}/keys; bash {ROOT}/tests/bench/stock.sh up {home}/ceph 6789 1
         export CEPH_CONF={home}/ceph/ceph.conf; ceph config set global mon_allow_pool_size_one true
-        for pool in {' '.join(POOLS)}; do ceph osd pool create $pool 8; ceph osd pool set $pool size 1 --yes-i-really-mean-it; done
+        for pool in {' '.join(POOLS)}; do ceph osd pool create $pool 8
+            ceph osd pool set $pool size 1 --yes-i-really-mean-it; done
         for user in cinder glance; do
             ceph auth get-or-create client.$user mon 'profile rbd' osd 'profile rbd' >{home}/keys/ceph.client.$user.keyring
         done

@@ -31,7 +31,8 @@ class FromRepository:
         for host in hosts:
             host(f"grep -x VERSION_CODENAME={SUITE} /etc/os-release; echo '{source}' >/etc/apt/sources.list")
             assert not host.holds("apt-get -qq update"), "a repository is taken without its key"
-            host("cp /lab/apt/loligo.gpg /etc/apt/keyrings; apt-get -qq update; apt-get -qq install --no-install-recommends loligo")
+            host("cp /lab/apt/loligo.gpg /etc/apt/keyrings; apt-get -qq update")
+            host("apt-get -qq install --no-install-recommends loligo")
         return hosts
 
 

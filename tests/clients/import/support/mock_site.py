@@ -110,7 +110,8 @@ class Site:
         attachment = {"attachment_id": id_of("attachments", name), "server_id": server, "device": "/dev/vdb"}
         volume = self.add("volumes", name, {"os-vol-tenant-attr:tenant_id": project}, status="in-use", size=1, user_id=user,
                           volume_type="__DEFAULT__", attachments=[attachment])
-        more = {"os-extended-volumes:volumes_attached": [{"id": volume}], "OS-EXT-SRV-ATTR:instance_name": f"instance-{n + 1:08x}",
+        more = {"os-extended-volumes:volumes_attached": [{"id": volume}],
+                "OS-EXT-SRV-ATTR:instance_name": f"instance-{n + 1:08x}",
                 "OS-EXT-SRV-ATTR:hostname": name, "addresses": {"inner": [{"OS-EXT-IPS-MAC:mac_addr": port[1]}]}}
         usual = dict(status="ACTIVE", image={"id": self.image}, flavor=FLAVOR | {"id": "small", "original_name": "small"})
         self.add("servers", name, more, tenant_id=project, user_id=user, created=TIME["created_at"], **usual | fields)
@@ -120,8 +121,10 @@ class Site:
 
     def balancer(self, name, project, network, members):
         port, _, address = self.port(f"octavia-lb-{name}", network, 3, project, "Octavia", f"lb-{name}")
-        of = {"loadbalancers": [{"id": self.add("loadbalancers", name, project_id=project, vip_port_id=port, vip_address=address)}]}
-        pool = self.add("pools", name, of, protocol="HTTP", lb_algorithm="ROUND_ROBIN", session_persistence=None, tls_enabled=False)
+        balancer = self.add("loadbalancers", name, project_id=project, vip_port_id=port, vip_address=address)
+        of = {"loadbalancers": [{"id": balancer}]}
+        pool = self.add("pools", name, of, protocol="HTTP", lb_algorithm="ROUND_ROBIN",
+                        session_persistence=None, tls_enabled=False)
         listener = self.add("listeners", name, of, protocol="HTTP", protocol_port=80, default_pool_id=pool, connection_limit=-1,
                             insert_headers={"X-Forwarded-For": "true"}, timeout_tcp_inspect=0, allowed_cidrs=None)
         self.add("healthmonitors", name, pools=[{"id": pool}], type="HTTP", delay=5, timeout=3, max_retries=2, url_path="/up")
