@@ -153,7 +153,14 @@ by_credential.update({n: None for n in ["OS_USERNAME", "OS_PASSWORD", "OS_PROJEC
 log_in_as(**by_credential)
 same(get("token issue")["project_id"], project["id"])
 log_in_as(**member)
-ok("user password set --original-password pw --password new")
+code, said = run("user password set --original-password pw --password new")
+if code and "update_user() missing 1 required" in said:
+    say("this client fails before it sends the request, as Debian 13's does, so the administrator sets the password")
+    log_in_as()
+    ok("user set --password new member")
+    log_in_as(**member)
+else:
+    same((code, said), (0, ""))
 refused("token issue", "401")
 
 say("the cloud is killed, and comes back elsewhere")

@@ -30,10 +30,10 @@ does() { order "$@"; same "$(ended)" "done" "$*"; }
 # A boot sector that writes a line to the serial port, and lets go of every device that QEMU asks for (ACPI's registers at 0xae00).
 code='fa31c08ed88ed0bc007cbaf803be2a7cac84c07403eeebf8fbf4ba04ae66ed6685c074f5b20866efebef'
 printf "$(sed 's/../\\x&/g' <<<"$code")loligo guest\r\n" >"$T/boot"; truncate -s 510 "$T/boot"; printf '\x55\xaa' >>"$T/boot"; truncate -s 8M "$T/boot"
-rbd import --no-progress "$T/boot" $P/polite; for i in deaf data spare more; do rbd create $P/$i --size 8M; done
+rbd import --no-progress "$T/boot" $P/polite; for i in deaf extra spare more; do rbd create $P/$i --size 8M; done
 
 say "each order does what it should, and does it twice"
-does contract polite data spare $((8 << 20))
+does contract polite extra spare $((8 << 20))
 same "$(virsh -q list --all)" "" "what is left"
 
 say "the guest starts from the cluster, and its console and screen are there"
@@ -43,10 +43,10 @@ wait_until 20 "the guest's console" grep -q "loligo guest" "$log"
 same "$(head -c 3 <"/dev/tcp/$host/$port")" "RFB" "the screen's first word"
 
 say "a disk is plugged in and grows with its image; it and a network card go when the guest lets them"
-does attach polite data vdb; same "$(virsh -q domblklist polite | awk '{print $1, $2}')" "$(printf 'vda %s/polite\nvdb %s/data' $P $P)" "disks"
-rbd resize --no-progress --size 24M $P/data; does grow polite vdb $((24 << 20))
+does attach polite extra vdb; same "$(virsh -q domblklist polite | awk '{print $1, $2}')" "$(printf 'vda %s/polite\nvdb %s/extra' $P $P)" "disks"
+rbd resize --no-progress --size 24M $P/extra; does grow polite vdb $((24 << 20))
 virsh domblkinfo polite vdb | grep -q "Capacity: *$((24 << 20))"
-order grow polite vdb $((8 << 20)); grep -q "are fewer" <<<"$(ended)"; rbd info $P/data | grep -q "size 24 MiB"
+order grow polite vdb $((8 << 20)); grep -q "are fewer" <<<"$(ended)"; rbd info $P/extra | grep -q "size 24 MiB"
 ip tuntap add mode tap name $P; does plug polite fa:16:3e:00:00:01 $P; virsh -q domiflist polite | grep -q "$P .*fa:16:3e:00:00:01"
 does unplug polite FA:16:3E:00:00:01; same "$(virsh -q domiflist polite)" "" "network cards"; ip link del $P
 does detach polite vdb; same "$(virsh -q domblklist polite | wc -l)" 1 "disks after detaching"

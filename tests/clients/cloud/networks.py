@@ -368,7 +368,8 @@ def virtual_ips_move_between_hosts(cloud):
         instance = "vrrp_instance v{} {{\ninterface eth0\nvirtual_router_id {}\npriority {}\nadvert_int 0.2\n{}\n"
         instances = [instance.format(n, n, priority, more) + f"virtual_ipaddress {{\n{a}\n}}\n}}\n" for n, a, more in VIPS]
         Path(f"{base}.conf").write_text("global_defs {\nvrrp_version 3\n}\n" + "".join(instances))
-        command = f"keepalived --dont-fork --log-console --no-syslog --vrrp -f {base}.conf -p {base}.pid -r {base}.vrrp"
+        command = f"keepalived --dont-fork --log-console --no-syslog --vrrp -f {base}.conf"
+        command += "".join(f" -{flag} {base}.{flag}.pid" for flag in "prcb")
         with inside(guest.name), open(f"{base}.log", "a") as log:
             return subprocess.Popen(command.split(), stdout=log, stderr=log)
 

@@ -101,6 +101,7 @@ def configure(folder: pathlib.Path) -> None:
             "image": {"disk_formats": "raw,qcow2,iso", "container_formats": "bare", "http_image": disk_url} | waits,
             "image-feature-enabled": flags("import_image"),
             "volume": {
+                "catalog_type": "volumev3",
                 "min_microversion": "3.0",
                 "max_microversion": "3.70",
                 "storage_protocol": "ceph",

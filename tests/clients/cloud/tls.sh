@@ -101,7 +101,7 @@ EC=(-newkey ec -pkeyopt ec_paramgen_curve:P-256)
 openssl req -x509 -nodes -subj /CN=root "${EC[@]}" -keyout "$T/root.key" -out "$T/root.pem" -addext keyUsage=critical,keyCertSign 2>/dev/null
 sign first 30 -newkey rsa:2048
 sign second 30 "${EC[@]}"
-sign expired -1 "${EC[@]}"
+LD_PRELOAD=$(dpkg -L libfaketime | grep 'libfaketime\.so\.1$') FAKETIME=-2d sign expired 1 "${EC[@]}"
 tls certificate --cert "$T/first.pem" --key <(openssl rsa -traditional -in "$T/first.key" 2>/dev/null) | grep -q "example.org; until 2"
 expect_fail 1 "does not belong" tls certificate --cert "$T/second.pem" --key "$T/first.key"
 expect_fail 1 "expired on" tls certificate --cert "$T/expired.pem" --key "$T/expired.key"

@@ -25,7 +25,9 @@ s3_up
 # shellcheck source=/dev/null
 . "$D/openrc"
 cd "$T" && head -c 5M /dev/urandom >large
-openstack -q <<'END' >said
+# Its exit code says nothing here: in Debian 13 it is always 1.
+shell() { openstack -q >said || :; }
+shell <<'END'
 container create photos
 container set --property color=red photos
 object create photos large
@@ -44,7 +46,7 @@ done
 if [ -n "${LOLIGO_LONG:-}" ]; then
   "$BROWSER_PYTHON" "$HERE/pages.py" "${OS_AUTH_URL%/identity*}/dashboard/" User=admin "Password=$OS_PASSWORD"
 fi
-printf '%s\n' 'container delete --recursive photos' 'container list -f value' | openstack -q >said
-same "$(grep -c photos said)" 0 "containers after their deletion"
+printf '%s\n' 'container delete --recursive photos' 'container list -f json' | shell
+grep -qF '[]' said || die "containers after their deletion: $(cat said)"
 s3_is_clean
 say ok
