@@ -4,8 +4,8 @@
 //! of `cargo xtask test` builds everything first and sets `LOLIGO_BUILT`: its jobs must not wait for cargo's
 //! lock, which the build of the unit tests holds meanwhile.
 
-use crate::{client_lib, packages, releases, util, workspace};
-use anyhow::{Context, bail, ensure};
+use crate::{util, workspace};
+use anyhow::{Context, ensure};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -15,9 +15,6 @@ pub const SAME_FEATURES: [&str; 2] = ["--package", workspace::HACK];
 
 /// For the README's two commands, which build once: it saves a third of the time that our crates take.
 pub const NOT_INCREMENTAL: (&str, &str) = ("CARGO_INCREMENTAL", "0");
-
-/// Packages with a program or an example that tests run.
-const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
 
 /// A profile of cargo.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -154,38 +151,4 @@ pub fn released(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     ensure!(status.success(), "release {commit} does not build: {status}");
     fs::rename(home.join("build").join(profile.folder_name()).join("loligo"), &program)?;
     Ok(program)
-}
-
-/// The task.
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    match args {
-        [] => {
-            let profile = Profile::Dev.unless_chosen()?;
-            let tools = if profile == Profile::Dev { TOOLS } else { &[] };
-            profile.build(&[&["loligo", "capi"], tools].concat())?;
-            client_lib::build(profile)?;
-            println!("{}", profile.dir().join("loligo").display());
-        }
-        [flag, word, rest @ ..] if flag == "--released" && (rest.is_empty() || rest == ["--dist"]) => {
-            let profile = if rest.is_empty() { Profile::Dev } else { Profile::Dist };
-            let commits = match releases::find(word.trim_end_matches(".."))? {
-                Some(_) => releases::select(word)?.into_iter().map(|release| release.commit).collect(),
-                None => vec![word.clone()],
-            };
-            for commit in commits {
-                println!("{}", released(&commit, profile)?.display());
-            }
-        }
-        [flag] if flag == "--packages" => {
-            packages::ensure(&packages::ALL.concat())?;
-            packages::guest_kernel()?;
-            packages::browser_python()?;
-        }
-        [flag] if flag == "--horizon" => packages::ensure(packages::HORIZON)?,
-        [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
-        _ => bail!(
-            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages | --horizon | --python-tools]"
-        ),
-    }
-    Ok(())
 }

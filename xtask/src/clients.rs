@@ -117,12 +117,8 @@ impl Script {
         Ok(Duration::from_secs(seconds.with_context(|| format!("{}: limit-seconds", self.name))?))
     }
 
-    /// Installs and builds what it needs, and answers the variables that lead there.
-    fn prepare(
-        &self,
-        kind: Kind,
-        release: Option<&Release>,
-    ) -> anyhow::Result<Vec<(&'static str, OsString)>> {
+    /// The packages that it needs.
+    pub fn packages(&self, kind: Kind) -> Vec<&str> {
         let needed = [
             (true, packages::CLIENTS),
             (true, packages::TOOLS),
@@ -140,9 +136,16 @@ impl Script {
             (self.says("needs-power-cuts"), packages::POWER_CUTS),
         ];
         let named = self.values("needs-debian").into_iter().flat_map(str::split_whitespace);
-        packages::ensure(
-            &needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().chain(named).collect::<Vec<_>>(),
-        )?;
+        needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().chain(named).collect()
+    }
+
+    /// Installs and builds what it needs, and answers the variables that lead there.
+    fn prepare(
+        &self,
+        kind: Kind,
+        release: Option<&Release>,
+    ) -> anyhow::Result<Vec<(&'static str, OsString)>> {
+        packages::ensure(&self.packages(kind))?;
         let profile = Profile::Dev.unless_chosen()?;
         // (The cloud is ours, also on a stock cluster.)
         let loligo = profile.loligo()?;

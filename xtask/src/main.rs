@@ -16,6 +16,7 @@ mod git;
 mod guest;
 mod packages;
 mod page;
+mod prepare;
 mod release;
 mod releases;
 mod repository;
@@ -42,8 +43,8 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "build",
-        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages | --horizon | --python-tools]",
-        run: build::task,
+        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages [--long] | --horizon | --python-tools]",
+        run: prepare::task,
     },
     Task {
         name: "clients",

@@ -233,6 +233,16 @@ impl Job {
     }
 }
 
+fn rows_of(tier: Tier) -> impl Iterator<Item = &'static Row> {
+    let other = if tier == Tier::Short { Runs::Long } else { Runs::Short };
+    SCRIPTS.iter().filter(move |row| row.2 != other)
+}
+
+/// The scripts of the short or the long tier.
+pub fn scripts_of(tier: Tier) -> anyhow::Result<Vec<Script>> {
+    rows_of(tier).map(|row| Script::named(row.0)).collect()
+}
+
 /// A script's job, or one for each release that it runs.
 fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> anyhow::Result<Vec<Job>> {
     let script = Script::named(name)?;
@@ -350,7 +360,7 @@ fn short() -> anyhow::Result<Vec<Job>> {
         let job = job.env("PG_SEEDS", "8").env("STORE_SEEDS", "0..4");
         jobs.push(job.env("QUORUM_SEEDS", "15").env("COUNTERS_SEEDS", "15"));
     }
-    for row in SCRIPTS.iter().filter(|row| row.2 != Runs::Long) {
+    for row in rows_of(Tier::Short) {
         jobs.extend(script(row, Tier::Short)?.into_iter().map(|job| job.built().args(&["--ci"])));
     }
     Ok(jobs)
@@ -367,7 +377,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds(name, subject, folder, line, seconds).after(&["packages", "build"])
     };
     let mut jobs = vec![
-        packages(),
+        packages().args(&["--long"]),
         build_dev(),
         Job::new("python-tools", "", "xtask build --python-tools", 90, 0.8).after(&["packages"]),
         Job::new("horizon", "", "xtask build --horizon", 60, 0.8).after(&["packages"]),
@@ -418,7 +428,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         .env("LOLIGO_LONG", "1"),
     ];
     jobs.extend(STORIES.iter().map(story));
-    for row in SCRIPTS.iter().filter(|row| row.2 != Runs::Short) {
+    for row in rows_of(Tier::Long) {
         jobs.extend(script(row, Tier::Long)?.into_iter().map(|job| {
             let job = job.shipped().env("LOLIGO_LONG", "1");
             job.env("FULL_ROUNDS", "5").env("RELAY_ROUNDS", "6").env("RELAY_KILLS", "2")

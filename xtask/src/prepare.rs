@@ -1,0 +1,58 @@
+//! `cargo xtask build`: builds and installs ahead what the jobs of a tier need.
+
+use crate::build::{Profile, released};
+use crate::cluster::Kind;
+use crate::test::jobs::{self, Tier};
+use crate::{client_lib, packages, releases};
+use anyhow::bail;
+
+/// Packages with a program or an example that tests run.
+const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
+
+/// Most scripts run in a network of their own, where they cannot reach apt.
+fn install_for(tier: Tier) -> anyhow::Result<()> {
+    let scripts = jobs::scripts_of(tier)?;
+    let scripts = || scripts.iter().filter(|script| !script.says("downloads"));
+    let mut wanted = packages::ALL.concat();
+    wanted.extend(scripts().flat_map(|script| script.packages(Kind::Loligo)));
+    wanted.sort_unstable();
+    wanted.dedup();
+    packages::ensure(&wanted)?;
+    packages::guest_kernel()?;
+    packages::browser_python()?;
+    if scripts().any(|script| script.says("needs-debian-13")) {
+        packages::debian_13()?;
+    }
+    Ok(())
+}
+
+/// The task.
+pub fn task(args: &[String]) -> anyhow::Result<()> {
+    match args {
+        [] => {
+            let profile = Profile::Dev.unless_chosen()?;
+            let tools = if profile == Profile::Dev { TOOLS } else { &[] };
+            profile.build(&[&["loligo", "capi"], tools].concat())?;
+            client_lib::build(profile)?;
+            println!("{}", profile.dir().join("loligo").display());
+        }
+        [flag, word, rest @ ..] if flag == "--released" && (rest.is_empty() || rest == ["--dist"]) => {
+            let profile = if rest.is_empty() { Profile::Dev } else { Profile::Dist };
+            let commits = match releases::find(word.trim_end_matches(".."))? {
+                Some(_) => releases::select(word)?.into_iter().map(|release| release.commit).collect(),
+                None => vec![word.clone()],
+            };
+            for commit in commits {
+                println!("{}", released(&commit, profile)?.display());
+            }
+        }
+        [flag] if flag == "--packages" => install_for(Tier::Short)?,
+        [flag, tier] if flag == "--packages" && tier == "--long" => install_for(Tier::Long)?,
+        [flag] if flag == "--horizon" => packages::ensure(packages::HORIZON)?,
+        [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
+        _ => bail!(
+            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages [--long] | --horizon | --python-tools]"
+        ),
+    }
+    Ok(())
+}
