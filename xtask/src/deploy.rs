@@ -1,10 +1,12 @@
-//! `cargo xtask package` and `cargo xtask deploy`: the Debian package, and its tests on hosts with systemd.
+//! `cargo xtask package`, `deploy` and `soak`: the Debian package, and its tests on hosts with systemd.
 
 use crate::{build, client_lib, guest, packages, releases, repository, util};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(3600);
 
 /// A copy of a program or library without debug information.
 fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
@@ -44,6 +46,24 @@ pub fn package(args: &[String]) -> anyhow::Result<()> {
 
 /// Runs `tests/deploy/run.py`, which has the usage.
 pub fn test(args: &[String]) -> anyhow::Result<()> {
+    util::run_limited(&mut lab(args)?, LIMIT)
+}
+
+/// Runs the story `soak`.
+pub fn soak(args: &[String]) -> anyhow::Result<()> {
+    let mut args = args.to_vec();
+    let mut number = |flag: &'static str, default: u64| {
+        util::take_value(&mut args, flag)?.map_or(Ok(default), |text| text.parse().context(flag))
+    };
+    let (seed, minutes) = (number("--seed", 1)?, number("--minutes", 60)?);
+    anyhow::ensure!(args.is_empty(), "usage: cargo xtask soak [--seed N] [--minutes N]");
+    let mut script = lab(&["soak".to_owned()])?;
+    script.env("SOAK_SEED", seed.to_string()).env("SOAK_MINUTES", minutes.to_string());
+    util::run_limited(&mut script, LIMIT + Duration::from_secs(minutes * 60))
+}
+
+/// Prepares what the named stories need, and answers the command that runs them.
+fn lab(args: &[String]) -> anyhow::Result<Command> {
     let mut args = args.to_vec();
     let given = util::take_value(&mut args, "--loligo")?;
     packages::ensure(packages::CLIENTS)?;
@@ -61,6 +81,9 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
             packages::ensure(&["tpm2-tools"])?;
             script.env("REPOSITORY", repository::build(&build_package(&program, &library)?, None)?);
         }
+        if is_told("soak") {
+            packages::ensure(&["python3-cephfs"])?;
+        }
         if is_told("page_disks") {
             packages::ensure(packages::BROWSER)?;
             script.env("BROWSER_PYTHON", packages::browser_python()?);
@@ -71,5 +94,5 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
         }
     }
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
-    util::run_limited(&mut script, Duration::from_secs(3600))
+    Ok(script)
 }

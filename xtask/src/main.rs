@@ -96,6 +96,11 @@ const TASKS: &[Task] = &[
         about: "deployments on hosts with systemd, sshd and disks [story...] [--short]",
         run: deploy::test,
     },
+    Task {
+        name: "soak",
+        about: "one lab cluster under every kind of load and fault at once [--seed N] [--minutes N]",
+        run: deploy::soak,
+    },
     Task { name: "guest", about: "build the demo's disk, and boot it from a file", run: guest::task },
     Task {
         name: "release",

@@ -465,6 +465,12 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("balancers", "host cloud", "--balancers", 150),
         bench("backups", "ops client", "--backups", 200),
         bench("import", "tools cloud", "--import", 120),
+        Job::new("soak", "tools", "xtask soak", 4000, 2.0)
+            .running(PROGRAM)
+            .reading("tests/deploy")
+            .shipped()
+            .in_lab()
+            .alone(),
     ])
 }
 

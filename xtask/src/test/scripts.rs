@@ -222,6 +222,7 @@ pub const STORIES: &[(&str, u32)] = &[
     ("released_cloud", 200),
     ("rolling_upgrade", 160),
     ("s3", 80),
+    ("soak", 900),
     ("tutorial", 240),
     ("unattended", 400),
     ("up_cloud", 200),
