@@ -11,6 +11,7 @@ const INDEX: &str = "docs/README.md";
 /// The most words that the pages at or below each path may have together. Every page needs a budget.
 const BUDGETS: &[(&str, usize)] = &[
     ("README.md", 600),
+    ("CHANGELOG.md", 400),
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
