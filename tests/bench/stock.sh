@@ -57,6 +57,8 @@ log file =
 admin socket =
 [mon]
 mon data = $D/mon/\$id
+mon data avail warn = 2
+mon data avail crit = 1
 auth allow insecure global id reclaim = false
 [mgr]
 mgr data = $D/mgr/\$id

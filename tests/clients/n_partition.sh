@@ -24,6 +24,8 @@ keyring = $D/ceph.\$name.keyring
 run dir = $D/run
 [mon]
 mon data = $D/mon/ceph-\$id
+mon data avail warn = 2
+mon data avail crit = 1
 keyring = $D/mon/ceph-\$id/keyring
 log file = $D/log/\$name.log
 admin socket = $D/run/\$name.asok

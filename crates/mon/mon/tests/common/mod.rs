@@ -45,7 +45,8 @@ impl Cluster {
         let d = dir.display();
         let conf = format!(
             "[global]\nfsid = {fsid}\nmon host = [v2:127.0.0.1:{v2},v1:127.0.0.1:{v1}]\nkeyring = {d}/keyring\n\
-             log file = {d}/$name.log\nadmin socket = {d}/$name.asok\nmon allow pool delete = true\n[mon]\nmon data = {d}/mon/$id\n"
+             log file = {d}/$name.log\nadmin socket = {d}/$name.asok\nmon allow pool delete = true\n[mon]\nmon data = {d}/mon/$id\n\
+             mon data avail warn = 2\nmon data avail crit = 1\n"
         );
         std::fs::write(dir.join("ceph.conf"), conf).expect("ceph.conf");
         let keyring = dir.join("keyring");
