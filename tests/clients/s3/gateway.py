@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import socket
+import subprocess
 import sys
 import urllib.error
 import urllib.request
@@ -54,6 +55,8 @@ with Gateway("--tls", "--domain", "s3.localhost", "--threads", "2", "--metrics",
     loligo("ceph", "osd", "pool", "create", "cold", "4", "4", "erasure", "two-one")
     refused("InvalidStorageClass", one.put_object, Bucket="first", Key="cold", StorageClass="GLACIER")
     loligo("s3", "add-class", "GLACIER", "cold")
+    second = [os.environ["LOLIGO"], "s3", "--index-pool", "second", "init", "--data-pool", "cold"]
+    assert "serves another S3 store" in subprocess.run(second, capture_output=True, text=True).stderr
     one.put_object(Bucket="first", Key="cold", Body=DATA[1:], StorageClass="GLACIER")
     two.copy_object(Bucket="first", Key="shared", CopySource="first/cold", StorageClass="GLACIER")
     one.delete_object(Bucket="first", Key="cold")

@@ -5,8 +5,9 @@ use crate::checksum::{Algorithm, Digester};
 use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Error, Result};
+use crate::ops::tags;
 use crate::payload::Payload;
-use crate::policy::{Policy, Question};
+use crate::policy::{Budget, Policy, Question};
 use crate::request::{Head, parse_query};
 use crate::xml::Element;
 use bytes::Bytes;
@@ -60,6 +61,8 @@ pub struct Subject<'a> {
     /// Empty for the bucket itself.
     pub key: &'a str,
     pub version: Option<&'a Version>,
+    /// The version that the request names for it: in the query, a document or a copy's source.
+    pub id: Option<VersionId>,
     /// In place of the request's `prefix`.
     pub prefix: Option<&'a str>,
 }
@@ -78,6 +81,7 @@ pub struct Call {
     pub document: Element,
     /// The version that the operation is about, if it needs one.
     pub object: Option<Object>,
+    pub budget: Budget,
 }
 
 pub fn parse_version(text: Option<&str>) -> Result<Option<VersionId>> {
@@ -153,7 +157,8 @@ impl Call {
     }
 
     pub fn subject(&self) -> Subject<'_> {
-        Subject { of: &self.target, key: &self.key, version: None, prefix: None }
+        let id = self.version_id().unwrap_or_default();
+        Subject { of: &self.target, key: &self.key, version: None, id, prefix: None }
     }
 
     /// The tags in the document or the header.
@@ -161,8 +166,8 @@ impl Call {
         if self.document.name != "Tagging" {
             return parse_query(self.head.header("x-amz-tagging").unwrap_or_default());
         }
-        let tag = |tag: &Element| Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()));
-        self.document.need("TagSet")?.all("Tag").map(tag).collect()
+        // One more than fits is enough to refuse them.
+        self.document.need("TagSet")?.all("Tag").take(tags::OF_BUCKET_MAX + 1).map(tags::parse).collect()
     }
 
     fn condition_values(&self, subject: Subject<'_>, key: &str) -> Vec<String> {
@@ -181,7 +186,7 @@ impl Call {
             ("aws:username", _) => self.user_id().and_then(|id| id.rsplit('$').next()).map(str::to_owned),
             ("s3:prefix", _) => subject.prefix.or(self.head.parameter("prefix")).map(str::to_owned),
             ("s3:delimiter" | "s3:max-keys", _) => self.head.parameter(&key[3..]).map(str::to_owned),
-            ("s3:versionid", _) => self.head.parameter("versionId").map(str::to_owned),
+            ("s3:versionid", _) => subject.id.map(|id| id.to_string()),
             ("s3:object-lock-mode", _) => lock("Mode", "x-amz-object-lock-mode"),
             ("s3:object-lock-legal-hold", _) => lock("Status", "x-amz-object-lock-legal-hold"),
             ("s3:object-lock-retain-until-date", _) => {
@@ -208,6 +213,7 @@ impl Call {
             action,
             resource: &resource,
             values: &values,
+            budget: &self.budget,
         });
         let is_restricted =
             bucket.public_access.as_ref().is_some_and(|block| block.restricts) && policy.is_public();
@@ -246,10 +252,14 @@ impl Call {
     }
 
     pub fn check(&self, subject: Subject<'_>, action: &str, right: Right) -> Result<()> {
-        if self.may(subject, action, right) {
-            Ok(())
-        } else {
-            Err(Error::denied(format!("Access denied to s3:{action}.")))
+        if self.may(subject, action, right) { Ok(()) } else { Err(denied(action)) }
+    }
+
+    /// For what comes with another action, such as a new object's ACL: only a policy's denial stops it.
+    pub fn check_not_denied(&self, action: &str) -> Result<()> {
+        match self.ask_policy(self.subject(), action) {
+            Some(false) => Err(denied(action)),
+            _ => Ok(()),
         }
     }
 
@@ -262,7 +272,7 @@ impl Call {
         action: &str,
         right: Right,
     ) -> Result<Object> {
-        let subject = Subject { of, key, version: None, prefix: None };
+        let subject = Subject { of, key, version: None, id, prefix: None };
         let absent = match self.store.get(&of.bucket, key, id).await {
             Ok(object) if !object.version.is_marker => {
                 self.check(
@@ -302,6 +312,10 @@ impl Call {
             false => Ok(()),
         }
     }
+}
+
+fn denied(action: &str) -> Error {
+    Error::denied(format!("Access denied to s3:{action}."))
 }
 
 pub fn acls_disabled() -> Error {

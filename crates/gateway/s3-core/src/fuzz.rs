@@ -36,6 +36,7 @@ pub fn fuzz_parsers(data: &[u8]) {
             user: None,
             action: "GetObject",
             resource: &text,
+            budget: &Default::default(),
             values: &|_| vec![text.to_string()],
         });
         policy.is_public();

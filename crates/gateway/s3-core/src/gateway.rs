@@ -9,6 +9,7 @@ use crate::form::{self, Form};
 use crate::keystone::{Keystone, Member, Transport, unknown_key};
 use crate::metrics::Metrics;
 use crate::operations::{Level, Needs, Operation};
+use crate::ops::copy::SOURCE as COPY_SOURCE;
 use crate::ops::cors;
 use crate::payload::Payload;
 use crate::request::{Body, Head, Request, check_key, decode};
@@ -114,6 +115,7 @@ impl Gateway {
             key: String::new(),
             document: Element::default(),
             object: None,
+            budget: Default::default(),
         };
         let result = self.run(&mut call, &mut trace, user).await;
         let code = result.as_ref().err().map(|error| error.code);
@@ -226,7 +228,7 @@ impl Gateway {
             self.authenticate(call, trace, None).await?;
             return Box::pin(admin::serve(call)).await;
         }
-        let operation = Operation::find(&call.head, level, trace.api == Api::Swift)?;
+        let mut operation = Operation::find(&call.head, level, trace.api == Api::Swift)?;
         trace.operation = operation.name;
         match operation.name {
             _ if operation.is_swift() => {
@@ -238,6 +240,16 @@ impl Gateway {
         }
         if level == Level::Object {
             check_key(&call.key)?;
+            // A signed URL has its headers in the query. They are known only now, and may name a copy's source.
+            if call.head.parameters.iter().any(|(name, _)| name.eq_ignore_ascii_case(COPY_SOURCE)) {
+                operation = Operation::find(&call.head, level, operation.is_swift())?;
+                trace.operation = operation.name;
+                if !operation.is_copy() {
+                    return Err(Error::invalid(format!(
+                        "{COPY_SOURCE} is a header, or in a signed URL's PUT."
+                    )));
+                }
+            }
         }
         prepare(call, operation).await?;
         (operation.run)(call).await

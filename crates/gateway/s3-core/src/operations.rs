@@ -168,6 +168,14 @@ impl Operation {
         self.name.contains("Copy")
     }
 
+    /// What it is called in policies, unless its handler knows that.
+    pub(crate) fn action(&self) -> Option<&'static str> {
+        match self.needs {
+            Needs::User(action) | Needs::Name(action, _) | Needs::Version(action, _) => Some(action),
+            Needs::Nothing | Needs::Handler => None,
+        }
+    }
+
     pub(crate) fn find(head: &Head, level: Level, is_swift: bool) -> Result<&'static Operation> {
         let is_copy = head.method == "PUT"
             && level == Level::Object

@@ -2,10 +2,12 @@
 
 use crate::clock;
 use crate::error::{Error, Result};
+use crate::operations::{OPERATIONS, Operation};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use s3_store::records::{User, tenant_of};
 use serde_json::Value;
+use std::cell::Cell;
 
 pub const POLICY_BYTES_MAX: usize = 20 << 10;
 /// Matching takes at most this many steps for each byte of a key.
@@ -16,12 +18,42 @@ const KEYS: &str = "aws:sourceip aws:securetransport aws:referer aws:useragent a
 const KEY_PREFIXES: [&str; 3] = ["s3:x-amz-", "s3:existingobjecttag/", "s3:requestobjecttag/"];
 const VARIABLES: [&str; 2] = ["${aws:username}", "${aws:userid}"];
 
+/// Of the actions that no row of the operations names.
+const OTHER_ACTIONS: &str = "DeleteObject BypassGovernanceRetention ListAllMyBuckets GetObjectAttributes";
+/// Words in S3's actions for what is absent here. A policy may name them, since nobody can do them.
+const ABSENT: &str = "accelerate accessgrant accesspoint account analytics inventory job logging metadata metrics \
+    notification objectowner replicat requestpayment restore session storagelens tiering torrent website";
+/// For all the patterns of one request: about a tenth of a second.
+const STEPS_MAX: u64 = 50_000_000;
+
+/// The steps that matching has taken for a request. Its sender may have written both patterns and texts.
+#[derive(Default)]
+pub struct Budget(Cell<u64>);
+
+impl Budget {
+    fn is_spent(&self) -> bool {
+        self.0.get() > STEPS_MAX
+    }
+
+    /// Counts the worst case of a comparison. False if it must not be made.
+    fn affords(&self, pattern: &str, text: &str) -> bool {
+        let steps = text.len() as u64 * behind_star(pattern) as u64 + text.len().min(pattern.len()) as u64;
+        self.0.set(self.0.get().saturating_add(steps));
+        !self.is_spent()
+    }
+}
+
+fn behind_star(pattern: &str) -> usize {
+    pattern.split_once('*').map_or(0, |(_, rest)| rest.len())
+}
+
 /// `*` is any text, and `?` any character.
 pub fn wildcard(pattern: &str, text: &str) -> bool {
     let (mut pattern, mut text, mut retry) = (pattern.chars(), text.chars(), None);
     loop {
         let before = text.clone();
         match (pattern.next(), text.next()) {
+            (Some('*'), _) if pattern.as_str().is_empty() => return true,
             (Some('*'), _) => (retry, text) = (Some((pattern.clone(), before.clone())), before),
             (None, None) => return true,
             (Some(wanted), Some(found)) if wanted == found || wanted == '?' => {}
@@ -46,6 +78,7 @@ pub struct Question<'a> {
     pub resource: &'a str,
     /// The values of a key. It is in lower case, up to a slash.
     pub values: &'a dyn Fn(&str) -> Vec<String>,
+    pub budget: &'a Budget,
 }
 
 impl Question<'_> {
@@ -208,13 +241,17 @@ impl Condition {
     }
 
     fn holds(&self, question: &Question<'_>) -> bool {
-        let mut found = (question.values)(&self.key);
+        let mut found = if question.budget.is_spent() { Vec::new() } else { (question.values)(&self.key) };
         if self.is_null {
             found = vec![found.is_empty().to_string()];
         }
         let wanted: Vec<String> = self.values.iter().filter_map(|value| question.fill(value)).collect();
         let passes = |found: &String| {
-            wanted.iter().any(|wanted| (self.test)(found, wanted) == Some(true)) != self.is_negated
+            // Other tests than patterns read the whole text, too.
+            let is_affordable =
+                |wanted| question.budget.affords(wanted, found) && question.budget.affords("*?", found);
+            wanted.iter().any(|wanted| is_affordable(wanted) && (self.test)(found, wanted) == Some(true))
+                != self.is_negated
         };
         (found.is_empty() && self.is_optional)
             || if self.needs_all { found.iter().all(passes) } else { found.iter().any(passes) }
@@ -285,7 +322,10 @@ impl Statement {
         self.principals.has(|named| is_principal(named, question.user))
             && self.actions.has(|pattern| wildcard(pattern, action))
             && self.resources.has(|pattern| {
-                question.fill(pattern).is_some_and(|pattern| wildcard(&pattern, question.resource))
+                question.fill(pattern).is_some_and(|pattern| {
+                    question.budget.affords(&pattern, question.resource)
+                        && wildcard(&pattern, question.resource)
+                })
             })
             && self.conditions.iter().all(|condition| condition.holds(question))
     }
@@ -311,9 +351,7 @@ impl Policy {
         let patterns = statements
             .iter()
             .flat_map(|s| s.resources.items.iter().chain(s.conditions.iter().flat_map(|c| &c.values)));
-        if patterns.filter_map(|pattern| Some(pattern.split_once('*')?.1.len())).sum::<usize>()
-            > BEHIND_STARS_MAX
-        {
+        if patterns.map(|pattern| behind_star(pattern)).sum::<usize>() > BEHIND_STARS_MAX {
             return Err(bad(format!(
                 "A policy may have {BEHIND_STARS_MAX} bytes behind the stars of its patterns."
             )));
@@ -321,14 +359,39 @@ impl Policy {
         Ok(Policy(statements))
     }
 
-    /// `None` if it says nothing. A denial wins.
+    /// Refuses a new policy with an action that S3 lacks, or a resource outside its bucket.
+    pub fn check_names(&self, bucket: &str) -> Result<()> {
+        let plain = OPERATIONS.iter().filter_map(Operation::action).chain(OTHER_ACTIONS.split(' '));
+        let known: Vec<String> = plain
+            .flat_map(|action| [action.to_owned(), action.replacen("Object", "ObjectVersion", 1)])
+            .map(|action| action.to_ascii_lowercase())
+            .collect();
+        let is_action = |pattern: &&String| {
+            known.iter().any(|action| wildcard(pattern, action))
+                || ABSENT.split(' ').any(|word| pattern.contains(word))
+        };
+        let is_inside = |pattern: &&String| {
+            let head = pattern.split('/').next().unwrap_or_default();
+            // A star may stand for the rest of the name, the slash and more.
+            let up_to_star = head.find('*').map_or(head, |at| &head[..=at]);
+            head.contains("${") || wildcard(up_to_star, bucket)
+        };
+        for Statement { actions, resources, .. } in &self.0 {
+            if let Some(action) = actions.items.iter().find(|action| !is_action(action)) {
+                return Err(bad(format!("s3:{action} is no action of S3.")));
+            } else if let Some(resource) = resources.items.iter().find(|resource| !is_inside(resource)) {
+                return Err(bad(format!("The resource {resource} is not in the bucket {bucket}.")));
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if it says nothing. A denial wins, and so does the end of the budget.
     pub fn allows(&self, question: &Question<'_>) -> Option<bool> {
         let action = question.action.to_ascii_lowercase();
-        self.0
-            .iter()
-            .filter(|statement| statement.applies(question, &action))
-            .map(|statement| statement.allows)
-            .min()
+        let applying = self.0.iter().filter(|statement| statement.applies(question, &action));
+        let verdict = applying.map(|statement| statement.allows).min();
+        if question.budget.is_spent() { Some(false) } else { verdict }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -363,6 +426,7 @@ mod tests {
             action: "GetObject",
             resource,
             values: &values,
+            budget: &Budget::default(),
         };
         policy(more).unwrap().allows(&question) == Some(true)
     }
@@ -403,6 +467,18 @@ mod tests {
         ] {
             assert_eq!(allows(json!({"Condition": condition}), "", "b/k"), holds, "{condition}");
         }
+    }
+
+    #[test]
+    fn a_new_policy_names_actions_of_s3_and_its_own_bucket() {
+        let is_taken = |key: &str, value: &str| policy(json!({key: value})).unwrap().check_names("b").is_ok();
+        for action in ["s3:DeleteObjectVersion", "s3:List*", "s3:GetBucketWebsite", "*"] {
+            assert!(is_taken("Action", action), "{action}");
+        }
+        for resource in ["*", "arn:aws:s3:::b", "arn:aws:s3:::*.jpg", "arn:aws:s3:::b*/x"] {
+            assert!(is_taken("Resource", resource), "{resource}");
+        }
+        assert!(!is_taken("Action", "s3:DeleteObjects") && !is_taken("Resource", "arn:aws:s3:::other/*"));
     }
 
     #[test]

@@ -76,8 +76,11 @@ impl Store {
             update.get::<User>(&key::user(owner)).await?.ok_or(Error::NoSuchUser)?;
             let old = current(update, bucket).await?;
             unlink(update, &old).await?;
-            link(update, &Bucket { owner: owner.to_owned(), name: name.to_owned(), grants: None, ..old })
-                .await
+            link(
+                update,
+                &Bucket { owner: owner.to_owned(), name: name.to_owned(), grants: None, policy: None, ..old },
+            )
+            .await
         };
         self.registry.update(apply).await.map(drop)
     }

@@ -50,13 +50,23 @@ impl Store {
 
     /// Counts a write against the quotas of a bucket and its owner, or refuses it.
     pub async fn admit(&self, bucket: &Bucket, objects: u64, bytes: u64) -> Result<()> {
-        let (owner, added) = (self.user(&bucket.owner).await?, Usage { objects, bytes, shards: 0 });
+        self.try_quotas(bucket, Usage { objects, bytes, shards: 0 }, true).await
+    }
+
+    /// Refuses what [`Store::admit`] would, and counts nothing.
+    pub async fn check_room(&self, bucket: &Bucket, objects: u64, bytes: u64) -> Result<()> {
+        self.try_quotas(bucket, Usage { objects, bytes, shards: 0 }, false).await
+    }
+
+    async fn try_quotas(&self, bucket: &Bucket, added: Usage, counts: bool) -> Result<()> {
+        let owner = self.user(&bucket.owner).await?;
         if let Some(quota) = [&bucket.quota, &owner.bucket_quota].into_iter().find(|quota| quota.is_enabled) {
-            Box::pin(self.charge(format!("{:x}", bucket.id), quota, added, self.usage(bucket))).await?;
+            Box::pin(self.charge(format!("{:x}", bucket.id), quota, added, counts, self.usage(bucket)))
+                .await?;
         }
         if owner.user_quota.is_enabled {
-            Box::pin(self.charge(key::user(&owner.id), &owner.user_quota, added, self.usage_of(&owner.id)))
-                .await?;
+            let (key, count) = (key::user(&owner.id), self.usage_of(&owner.id));
+            Box::pin(self.charge(key, &owner.user_quota, added, counts, count)).await?;
         }
         Ok(())
     }
@@ -66,6 +76,7 @@ impl Store {
         key: String,
         quota: &Quota,
         added: Usage,
+        counts: bool,
         count: impl Future<Output = Result<Usage>>,
     ) -> Result<()> {
         let began = self.now();
@@ -83,7 +94,10 @@ impl Store {
         }
         let mut counted = self.counted.borrow_mut();
         let (_, usage) = counted.entry(key).or_default();
-        *usage = Some(usage.plus(added)).filter(|sum| sum.fits(quota)).ok_or(Error::QuotaExceeded)?;
+        let sum = Some(usage.plus(added)).filter(|sum| sum.fits(quota)).ok_or(Error::QuotaExceeded)?;
+        if counts {
+            *usage = sum;
+        }
         Ok(())
     }
 }

@@ -19,13 +19,25 @@ pub const GATEWAY_USER: &str = "client.s3";
 /// Of all pools that gateways may use.
 const APPLICATION: &str = "s3";
 
-/// Marks a pool as the gateways', and gives its id.
-async fn claim_pool(rados: &Local, pool: &str, creates: bool) -> anyhow::Result<i64> {
+/// The key of [`APPLICATION`] that has the id of the index pool which a pool serves.
+const INDEX: &str = "index";
+
+/// Marks a pool as that of the store with this index pool, and gives its id. Two stores cannot share one:
+/// each would take the other's data for garbage.
+async fn claim_pool(rados: &Local, pool: &str, index: &str, creates: bool) -> anyhow::Result<i64> {
     if creates && rados.map().pool_by_name(pool).is_none() {
         command(rados, json!({"prefix": "osd pool create", "pool": pool}), "").await?;
     }
-    command(rados, json!({"prefix": "osd pool application enable", "pool": pool, "app": APPLICATION}), "")
-        .await?;
+    let of_application = |verb: &str| json!({"prefix": format!("osd pool application {verb}"), "pool": pool, "app": APPLICATION, "format": "json"});
+    command(rados, of_application("enable"), "").await?;
+    let owner = Pool::open(rados.clone(), index).await?.id.0.to_string();
+    let marks: serde_json::Value = serde_json::from_str(&command(rados, of_application("get"), "").await?)?;
+    if let Some(other) = marks[INDEX].as_str().filter(|other| *other != owner) {
+        anyhow::bail!("the pool {pool} serves another S3 store, whose index pool has the id {other}");
+    }
+    let mut mark = of_application("set");
+    (mark["key"], mark["value"]) = (INDEX.into(), owner.into());
+    command(rados, mark, "").await?;
     Ok(Pool::open(rados.clone(), pool).await?.id.0)
 }
 
@@ -58,7 +70,9 @@ impl Cluster {
 
     pub(crate) fn conf(&self) -> anyhow::Result<Conf> {
         let conf = Conf::new(&self.name, "ceph")?;
-        conf.read_optional_file(self.conf.as_deref())?;
+        conf.read_optional_file(self.conf.as_deref())?
+            .iter()
+            .for_each(|useless| runtime::say::aside(useless));
         conf.read_env()?;
         for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
             value.iter().try_for_each(|value| conf.set(name, value))?;
@@ -94,15 +108,18 @@ impl Cluster {
             "the pool {} is erasure coded, and the index needs a replicated one",
             self.index_pool
         );
-        claim_pool(&rados, &self.index_pool, true).await?;
+        claim_pool(&rados, &self.index_pool, &self.index_pool, true).await?;
         let store = open_store(&rados, &self.index_pool).await?;
         let create = async |update: &mut Update<'_>| {
             if let Some(config) = update.get::<Config>(key::CONFIG).await? {
                 return anyhow::Ok(config);
             }
             let name = data_pool.map_or_else(|| format!("{}.data", self.index_pool), str::to_owned);
-            let classes =
-                [(STANDARD.to_owned(), claim_pool(&rados, &name, data_pool.is_none()).await?)].into();
+            let classes = [(
+                STANDARD.to_owned(),
+                claim_pool(&rados, &name, &self.index_pool, data_pool.is_none()).await?,
+            )]
+            .into();
             let mut new_key = vec![0; KEY_BYTES];
             runtime::System::random(&mut new_key);
             let (master, ca) = (
@@ -146,7 +163,7 @@ impl Session {
         let is_name = (1..=64).contains(&class.len())
             && class.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
         ensure!(is_name, "a storage class has capitals, digits and underscores, such as STANDARD_IA");
-        let id = claim_pool(&self.rados, pool, false).await?;
+        let id = claim_pool(&self.rados, pool, &self.index_pool, false).await?;
         self.configure(|config| {
             ensure!(
                 *config.classes.entry(class.to_owned()).or_insert(id) == id,

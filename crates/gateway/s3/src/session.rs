@@ -59,6 +59,7 @@ pub struct Session {
     /// The master key.
     pub master: Rc<Vault>,
     pub(crate) rados: Local,
+    pub(crate) index_pool: String,
     key: Vec<u8>,
 }
 
@@ -79,7 +80,7 @@ impl Session {
         )?;
         let master = Rc::new(Vault::new(&key));
         ensure!(master.fingerprint == fingerprint, "the monitors have another master key than {fingerprint}");
-        Ok(Session { store, master, rados, key })
+        Ok(Session { store, master, rados, index_pool: pool.to_owned(), key })
     }
 
     /// The master key as a line of text.

@@ -73,15 +73,9 @@ pub const COMMANDS: &[(&str, &str)] = &[
 impl Admin<'_> {
     /// Runs one of [`COMMANDS`]. Null is no output.
     pub async fn run(&self, command: &str) -> Result<Value> {
-        let (_, taken) = COMMANDS
-            .iter()
-            .find(|(name, _)| *name == command)
-            .ok_or_else(|| Error::not_implemented(&format!("`{command}`")))?;
-        if let Some((name, _)) = self
-            .parameters
-            .iter()
-            .find(|(name, _)| !taken.split(' ').chain(["uid", "tenant"]).any(|known| known == name))
-        {
+        if COMMANDS.iter().all(|(name, _)| *name != command) {
+            return Err(Error::not_implemented(&format!("`{command}`")));
+        } else if let Some((name, _)) = self.parameters.iter().find(|(name, _)| !takes(command, name)) {
             return Err(Error::not_implemented(&format!("`{command}` with {name}")));
         }
         self.store.registry.refresh().await?;
@@ -97,6 +91,11 @@ impl Admin<'_> {
             _ => Ok(self.store.expire_all().await.map(|()| Value::Null)?),
         }
     }
+}
+
+fn takes(command: &str, parameter: &str) -> bool {
+    let own = COMMANDS.iter().filter(|(name, _)| *name == command).flat_map(|(_, taken)| taken.split(' '));
+    own.chain(["uid", "tenant"]).any(|known| known == parameter)
 }
 
 pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
@@ -116,8 +115,9 @@ pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
     if caps.get(*cap).is_none_or(|has| has & needed == 0) {
         return Err(Error::denied(format!("The user lacks the cap {cap}={name}.")));
     }
+    // An empty parameter counts as absent. But an unknown one may select another command, as `subuser` does.
     let is_kept = |(name, value): &&(String, String)| {
-        !value.is_empty()
+        (!value.is_empty() || !takes(command, name))
             && name != selector
             && !name.starts_with("X-Amz-")
             && (name != "format" || value != "json")

@@ -53,7 +53,8 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
     };
     let lines = admin.store.usage_log(admin.user_id().as_deref(), &wanted).await?;
     if verb == "trim" {
-        if admin.parameters.is_empty() || admin.flag("remove-all")? == Some(false) {
+        let is_narrowed = ["uid", "bucket", "start", "end"].iter().any(|name| admin.get(name).is_some());
+        if !admin.flag("remove-all")?.unwrap_or(is_narrowed) {
             return Err(Error::invalid(
                 "To trim the usage of all users at all times, confirm with remove-all.",
             ));

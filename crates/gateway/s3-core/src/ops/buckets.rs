@@ -68,9 +68,12 @@ pub async fn create(call: &mut Call) -> Result<Response> {
             format!("A region has at most {REGION_BYTES_MAX} bytes."),
         ));
     }
-    let tag =
-        |tag: &crate::xml::Element| Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()));
-    let tags = call.document.all("Tags").flat_map(|tags| tags.all("Tag")).map(tag).collect::<Result<_>>()?;
+    let tags = call
+        .document
+        .all("Tags")
+        .flat_map(|tags| tags.all("Tag"))
+        .map(super::tags::parse)
+        .collect::<Result<_>>()?;
     let has_lock = call
         .head
         .header("x-amz-bucket-object-lock-enabled")

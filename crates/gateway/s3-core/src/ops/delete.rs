@@ -36,7 +36,7 @@ pub async fn one(
 ) -> Result<Option<Version>> {
     check_key(key)?;
     let right = if id.is_some() { Right::Owner } else { Right::Bucket("WRITE") };
-    call.check(Subject { key, ..call.subject() }, &versioned("DeleteObject", id), right)?;
+    call.check(Subject { key, id, ..call.subject() }, &versioned("DeleteObject", id), right)?;
     let mut deletion = Deletion::of(id);
     (deletion.condition, deletion.bypasses_governance, deletion.owner) =
         (condition, call.bypasses_governance(key), call.requester());

@@ -189,7 +189,7 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         (None, range) => (range.clone(), whole.filter(|_| range.is_none()).cloned()),
     };
     if checksum.is_some()
-        && (head.header("x-amz-checksum-mode") == Some("ENABLED") || head.parameter("partNumber").is_some())
+        && (head.header("x-amz-checksum-mode") == Some("ENABLED") || head.given("partNumber").is_some())
     {
         response = with_checksum(response, checksum.as_ref(), version.parts)
             .with_some("x-amz-checksum-type", whole.map(checksum::type_name));
@@ -199,7 +199,7 @@ pub async fn get(call: &mut Call) -> Result<Response> {
         response = response
             .with("content-range", format!("bytes {}-{}/{}", range.start, range.end - 1, version.size));
     }
-    let range = range.unwrap_or(0..if head.parameter("partNumber").is_some() { 0 } else { version.size });
+    let range = range.unwrap_or(0..if head.given("partNumber").is_some() { 0 } else { version.size });
     if head.method == "HEAD" {
         return Ok(response.with("content-length", range.end - range.start));
     }
@@ -216,7 +216,8 @@ pub async fn attributes(call: &mut Call) -> Result<Response> {
     let (head, version) = (&call.head, &object.version);
     DataKey::open(version.attributes.encryption.as_ref(), &call.master, head, SSE)?;
     let lists = head.headers.iter().filter(|(name, _)| name == "x-amz-object-attributes");
-    let wanted: Vec<&str> = lists.flat_map(|(_, list)| list.split(',')).map(str::trim).collect();
+    let wanted: std::collections::BTreeSet<&str> =
+        lists.flat_map(|(_, list)| list.split(',')).map(str::trim).collect();
     let (after, max) = (
         head.header_number("x-amz-part-number-marker")?.unwrap_or(0),
         head.header_number("x-amz-max-parts")?.unwrap_or(1000),

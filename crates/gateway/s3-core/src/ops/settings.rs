@@ -131,9 +131,9 @@ pub async fn put_policy(call: &mut Call) -> Result<Response> {
     let text = String::from_utf8_lossy(&body[..body.len().min(POLICY_BYTES_MAX + 4)])
         .trim_start_matches('\u{feff}')
         .to_owned();
-    if Policy::parse(&text)?.is_public()
-        && call.bucket().public_access.as_ref().is_some_and(|block| block.blocks_policy)
-    {
+    let policy = Policy::parse(&text)?;
+    policy.check_names(call.bucket().split_name().1)?;
+    if policy.is_public() && call.bucket().public_access.as_ref().is_some_and(|block| block.blocks_policy) {
         return Err(Error::denied("The bucket blocks public policies."));
     }
     set(call, 204, &|bucket| bucket.policy = Some(text.clone())).await

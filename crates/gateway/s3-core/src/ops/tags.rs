@@ -4,13 +4,17 @@ use crate::call::{Call, Right};
 use crate::error::{Error, Result};
 use crate::ops::settings::{set, unset, update_object, with_version};
 use crate::response::Response;
-use crate::xml::Xml;
+use crate::xml::{Element, Xml};
 use s3_store::Attributes;
 
 pub const OF_BUCKET_MAX: usize = 50;
 pub const OF_OBJECT_MAX: usize = 10;
 
 type Tags = Vec<(String, String)>;
+
+pub fn parse(tag: &Element) -> Result<(String, String)> {
+    Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()))
+}
 
 /// Sorted by key.
 pub fn checked(mut tags: Tags, max: usize) -> Result<Tags> {

@@ -80,6 +80,10 @@ pub async fn attributes(call: &Call) -> Result<(Attributes, Option<DataKey>)> {
     let (encryption, key) =
         DataKey::create(&*call.store.io, &call.master, head, bucket.is_encrypted)?.unzip();
     let (headers, tags) = (kept_headers(head)?, tags::checked(call.request_tags()?, tags::OF_OBJECT_MAX)?);
+    let has_acl = acl::has_grant_headers(head) || canned.is_some_and(|name| name != "private");
+    for (is_sent, action) in [(has_acl, "PutObjectAcl"), (!tags.is_empty(), "PutObjectTagging")] {
+        is_sent.then(|| call.check_not_denied(action)).transpose()?;
+    }
     Ok((
         Attributes { owner, grants, headers, tags, class, retention, legal_hold, encryption, checksum: None },
         key,
@@ -124,7 +128,8 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> 
     if length.is_some_and(|length| length > BODY_BYTES_MAX) {
         return Err(too_large());
     }
-    call.store.admit(call.bucket(), number.is_none().into(), length.unwrap_or(0)).await?;
+    let objects = number.is_none().into();
+    call.store.check_room(call.bucket(), objects, length.unwrap_or(0)).await?;
     let salt: Bytes = key.and(number).map(|_| crypto::random(&*call.store.io, 16)).unwrap_or_default().into();
     let mut cipher = key.map(|key| key.cipher(&salt, 0));
     let stored = length.map(|length| length + key.map_or(0, |_| length.div_ceil(BLOCK) * TAG));
@@ -135,7 +140,7 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> 
         if size > BODY_BYTES_MAX {
             return Err(too_large());
         } else if length.is_none() {
-            call.store.admit(call.bucket(), 0, piece.len() as u64).await?;
+            call.store.check_room(call.bucket(), objects, size).await?;
         }
         digester.update(&piece);
         while let Some(cipher) = cipher.as_mut().filter(|_| !piece.is_empty()) {
@@ -153,6 +158,8 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> 
         writer.write(&block).await?;
     }
     let (md5, checksum) = digester.finish(intake.is_requests.then_some(&call.head), body)?;
+    // Only now: a gateway forgets after a moment what it has admitted.
+    call.store.admit(call.bucket(), objects, size).await?;
     let part = Part {
         number: number.unwrap_or(1),
         size,

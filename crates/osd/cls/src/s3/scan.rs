@@ -10,6 +10,9 @@ use types::Errno;
 const BYTES_MAX: usize = 1 << 20;
 /// Or after so many jumps: each may have to wait for the device, and then the request runs anew.
 const SEEKS_MAX: u32 = 128;
+/// Gateways stay far below these two limits of a whole call. Any client of a pool can make one, though.
+const SCANS_MAX: usize = 16;
+const CALL_BYTES_MAX: usize = 256 << 20;
 /// Rows that are fetched at once behind a jump, where the next one is likely near.
 const PAGE_MIN: u64 = 8;
 
@@ -24,7 +27,7 @@ fn rolled_up(scan: &Scan, key: &Bytes) -> Option<Bytes> {
     Some(key.slice(..scan.prefix.len() + at + scan.delimiter.len()))
 }
 
-fn run(ctx: &mut dyn ClsContext, scan: &Scan) -> Result<Found, Errno> {
+fn run(ctx: &mut dyn ClsContext, scan: &Scan, room: &mut usize) -> Result<Found, Errno> {
     let (mut rows, mut after) = (Vec::<(Bytes, Option<Row>)>::new(), scan.after.clone());
     let (mut bytes, mut seeks, max) = (0, 0, u64::from(scan.max));
     let mut page = if scan.delimiter.is_empty() { max } else { PAGE_MIN };
@@ -56,7 +59,8 @@ fn run(ctx: &mut dyn ClsContext, scan: &Scan) -> Result<Found, Errno> {
                 Detail::Holds if stored.row.holds_data => stored.with_payload(ctx)?,
                 _ => Row { payload: Bytes::new(), ..stored.row },
             };
-            bytes += key.len() + row.value.len() + row.payload.len();
+            let size = key.len() + row.value.len() + row.payload.len();
+            (bytes, *room) = (bytes + size, room.checked_sub(size).ok_or(Errno::EOVERFLOW)?);
             after = key.clone();
             rows.push((key, Some(row)));
         }
@@ -73,6 +77,10 @@ pub(super) fn read(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, Cls
     if layout.is_retired || position >= layout.high {
         return Err(Errno::ESTALE.into());
     }
-    let found = scans.iter().map(|scan| run(ctx, scan)).collect::<Result<_, _>>()?;
+    if scans.len() > SCANS_MAX {
+        return Err(Errno::E2BIG.into());
+    }
+    let mut room = CALL_BYTES_MAX;
+    let found = scans.iter().map(|scan| run(ctx, scan, &mut room)).collect::<Result<_, _>>()?;
     Ok(encode(&Reply { generation: layout.generation, high: layout.high, next: layout.next, found }))
 }

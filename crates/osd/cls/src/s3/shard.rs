@@ -46,6 +46,8 @@ impl Stored {
     pub(super) fn with_payload(self, ctx: &mut dyn ClsContext) -> Result<Row, Errno> {
         if self.units.is_empty() {
             return Ok(self.row);
+        } else if self.units.len() > UNITS_MAX as usize {
+            return Err(Errno::EIO);
         }
         let mut payload = BytesMut::new();
         for (offset, part) in self.extents().filter(|(_, part)| !part.is_empty()) {

@@ -153,3 +153,19 @@ fn lifecycle_rules_remove_what_they_select_when_it_is_due() {
     };
     assert_eq!([after_two_days(), after_two_days()], [[3, 0, 1], [3, 1, 1]]);
 }
+
+#[test]
+fn a_quota_counts_an_upload_that_takes_its_time() {
+    let rig = with_bucket();
+    rig.admin("quota set", &[("bucket", "bucket"), ("max-size", "1K"), ("enabled", "true")]);
+    assert_eq!([1, 2].map(|pieces| rig.put_slowly("/bucket/key", pieces, 400).status), [200, 403]);
+}
+
+#[test]
+fn a_repeated_attribute_comes_once_and_an_empty_part_number_is_none() {
+    let rig = with_bucket();
+    rig.ok(request("PUT /bucket/key"), "payload");
+    let attributes = request("GET /bucket/key?attributes").with("x-amz-object-attributes", "ETag,ETag");
+    assert_eq!(text(&rig.ok(attributes, "")).matches("<ETag>").count(), 1);
+    assert_eq!(text(&rig.ok(request("GET /bucket/key?partNumber="), "")), "payload");
+}

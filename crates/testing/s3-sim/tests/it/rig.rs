@@ -32,6 +32,17 @@ impl Transport for Cloud {
     }
 }
 
+struct Slow(Store, Vec<Bytes>);
+
+impl Body for Slow {
+    fn next(&mut self) -> LocalFuture<'_, s3_core::Result<Option<Bytes>>> {
+        Box::pin(async {
+            self.0.io.pause(std::time::Duration::from_secs(3)).await;
+            Ok(self.1.pop())
+        })
+    }
+}
+
 pub struct Rig {
     pub world: Rc<World>,
     pub store: Store,
@@ -91,6 +102,15 @@ impl Rig {
             request => s3_core::sign(request, user, SECRET, self.store.now()).unwrap(),
         };
         self.world.block_on(async move { gateway.handle(request, Box::new(body)).await })
+    }
+
+    /// Alice's upload without a length, with three seconds before each piece.
+    pub fn put_slowly(&self, path: &str, pieces: usize, bytes: usize) -> Answer {
+        let request = Request::new("PUT", path).with("transfer-encoding", "chunked");
+        let request = s3_core::sign(request, "alice", SECRET, self.store.now()).unwrap();
+        let (body, gateway) =
+            (Slow(self.store.clone(), vec![vec![0; bytes].into(); pieces]), self.gateway.clone());
+        self.world.block_on(async move { gateway.handle(request, Box::new(body)).await }).answer
     }
 
     pub fn finish(&self, Response { mut answer, download }: Response) -> s3_core::Result<Answer> {

@@ -195,3 +195,80 @@ fn an_unknown_subresource_changes_nothing() {
     }
     rig.ok(request("HEAD /empty"), "");
 }
+
+fn put_policy(rig: &Rig, statement: serde_json::Value) {
+    let mut whole = serde_json::json!({"Principal": "*", "Resource": "*"});
+    whole.as_object_mut().unwrap().extend(statement.as_object().unwrap().clone());
+    rig.ok(request("PUT /bucket?policy"), serde_json::json!({"Statement": whole}).to_string());
+}
+
+#[test]
+fn a_copys_source_in_a_query_never_empties_its_target() {
+    let (rig, _) = furnished();
+    let copy = request("PUT /bucket/object?x-amz-copy-source=bucket%2Fsource");
+    assert_eq!(rig.send("alice", copy, "").status, 400);
+    assert_eq!(text(&rig.ok(request("GET /bucket/object"), "")), "payload");
+}
+
+#[test]
+fn a_denial_holds_for_what_comes_with_a_new_object() {
+    let (rig, _) = furnished();
+    put_policy(
+        &rig,
+        serde_json::json!({"Effect": "Deny", "Action": ["s3:PutObjectAcl", "s3:PutObjectTagging"]}),
+    );
+    for (name, value, status) in
+        [("x-amz-acl", "public-read", 403), ("x-amz-tagging", "a=b", 403), ("x-amz-acl", "private", 200)]
+    {
+        assert_eq!(
+            rig.send("alice", request("PUT /bucket/new").with(name, value), "").status,
+            status,
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn a_condition_on_a_version_holds_wherever_a_request_names_it() {
+    let (rig, _) = furnished();
+    let id = rig.ok(request("PUT /bucket/kept"), "").header("x-amz-version-id").unwrap().to_owned();
+    let condition = serde_json::json!({"StringEquals": {"s3:VersionId": id}});
+    put_policy(
+        &rig,
+        serde_json::json!({"Effect": "Deny", "Action": "s3:*ObjectVersion", "Condition": condition}),
+    );
+    let copy = request("PUT /bucket/copy").with("x-amz-copy-source", format!("bucket/kept?versionId={id}"));
+    assert_eq!(rig.send("alice", copy, "").status, 403);
+    let deletion = format!("<Delete><Object><Key>kept</Key><VersionId>{id}</VersionId></Object></Delete>");
+    assert_eq!(element(&rig.ok(request("POST /bucket?delete"), deletion), "Code"), "AccessDenied");
+}
+
+#[test]
+fn a_policy_that_would_match_for_minutes_denies() {
+    let (rig, _) = furnished();
+    let condition = serde_json::json!({"StringLike": {"aws:Referer": format!("*{}b", "a".repeat(2000))}});
+    put_policy(
+        &rig,
+        serde_json::json!({"Effect": "Allow", "Action": "s3:GetObject", "Condition": condition}),
+    );
+    let get = |bytes| rig.send("alice", request("GET /bucket/object").with("referer", "a".repeat(bytes)), "");
+    assert_eq!([100, 200_000].map(|bytes| get(bytes).status), [200, 403]);
+}
+
+#[test]
+fn a_bucket_that_changes_hands_loses_its_policy() {
+    let (rig, _) = furnished();
+    put_policy(&rig, serde_json::json!({"Effect": "Allow", "Action": "*"}));
+    rig.admin("bucket link", &[("bucket", "bucket"), ("uid", "eve")]);
+    assert_eq!(["alice", "eve"].map(|user| rig.send(user, request("GET /bucket"), "").status), [403, 200]);
+}
+
+#[test]
+fn the_admin_api_does_no_more_than_was_asked() {
+    let rig = Rig::new();
+    rig.admin("caps add", &[("uid", "alice"), ("user-caps", "users=*; usage=*")]);
+    for line in ["DELETE /admin/user?subuser&uid=eve", "DELETE /admin/usage?tenant=t"] {
+        assert!(rig.send("alice", request(line), "").status >= 400, "{line}");
+    }
+    rig.ok(request("GET /admin/user?uid=eve"), "");
+}
