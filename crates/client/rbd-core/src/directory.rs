@@ -389,6 +389,10 @@ async fn remove_content<R: Host, P: GoOn>(
         watchers.iter().try_for_each(|watcher| daemons.get(&watcher.name).map(drop).ok_or(Errno::EBUSY))?;
     }
     if !header.snaps.is_empty() || header.has(feature::NON_PRIMARY) {
+        // What follows cannot be undone, and the removal would be refused only after it.
+        if header.group.is_some() {
+            return Err(Errno::EMLINK);
+        }
         end_mirroring(pool, id).await?;
     }
     let image = match Image::open_id(pool, id, &Open::default()).await {

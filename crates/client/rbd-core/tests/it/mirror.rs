@@ -244,6 +244,20 @@ fn a_removed_image_takes_its_copy_along_and_a_copy_is_not_removed_by_hand() {
 }
 
 #[test]
+fn a_refused_removal_leaves_an_image_mirrored() {
+    let sites = Sites::new(1);
+    sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap());
+    sites.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
+    sites.on(0, async |pool| {
+        rbd_core::group::create(&pool, "g").await.unwrap();
+        let (group, image) = (rbd_core::group::id_of(&pool, "g").await, directory::id_of(&pool, "i").await);
+        rbd_core::group::image_add(&pool, &group.unwrap(), &pool, &image.unwrap()).await.unwrap();
+        assert_eq!(directory::remove(&pool, "i", |_, _| ()).await, Err(Errno::EMLINK));
+    });
+    sites.image(0, "i", async |image| assert_eq!(image.snaps().await.unwrap().len(), 1));
+}
+
+#[test]
 fn fast_diff_has_what_a_rollback_has_changed() {
     let sites = Sites::new(1);
     sites.on(0, async |pool| directory::create(&pool, "i", SIZE, &Create::default()).await.unwrap());
