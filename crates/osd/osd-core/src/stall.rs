@@ -56,7 +56,7 @@ impl OsdCore {
     fn is_needed(&self) -> bool {
         self.pgs.iter().any(|(id, slot)| {
             let min_size = self.map.pool(id.pg.pool).map_or(0, |pool| usize::from(pool.min_size));
-            slot.pg.placement().acting.len() < min_size
+            pg::members(*id, &slot.pg.placement().acting).count() < min_size
         })
     }
 }

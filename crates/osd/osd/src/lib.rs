@@ -56,7 +56,6 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         runtime::daemon::become_user(&start.config)?;
         return mkfs::make_key(&start.config, number);
     }
-    run::keep_big_buffers();
     runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(daemon, number))
 }

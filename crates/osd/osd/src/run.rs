@@ -29,13 +29,6 @@ use types::{AddrVec, EntityName, EntityType, OsdId};
 /// How long the store may take for its last checkpoint.
 const CLOSE: Duration = Duration::from_secs(20);
 
-/// The C library maps big blocks anew for each request, and each page of it costs a fault. Giving back a
-/// mapped block teaches it to take blocks of that size from its heap, and to keep twice as much there.
-pub fn keep_big_buffers() {
-    const BYTES: usize = 31 << 20;
-    drop(std::hint::black_box(Vec::<u8>::with_capacity(BYTES)));
-}
-
 /// The addresses for clients and for other OSDs. Without options, both are the one that leads to the
 /// monitors.
 fn listen_ips(config: &Config, mons: &[AddrVec]) -> anyhow::Result<(IpAddr, IpAddr)> {

@@ -211,6 +211,10 @@ impl PgLog {
     pub fn trim(&mut self, to: EVersion, max_dups: usize) -> (Vec<LogEntry>, Vec<LogDup>) {
         let count = self.after(to);
         let gone: Vec<LogEntry> = self.entries.drain(..count).collect();
+        // A PG that was not clean had forty times as many.
+        if self.entries.capacity() > 4 * self.entries.len() + 64 {
+            self.entries.shrink_to(2 * self.entries.len());
+        }
         self.tail = gone.last().map_or(self.tail, |e| e.version);
         self.dups.extend(gone.iter().flat_map(dups_of));
         // The entries remember requests, too.

@@ -169,6 +169,7 @@ impl State {
         let mut nids = std::mem::take(&mut self.dirty_nids);
         nids.sort_unstable();
         nids.retain(|nid| self.nodes.get(*nid).is_some());
+        nids.iter().for_each(|nid| self.nodes.count_record(*nid));
         let mut gone = std::mem::take(&mut self.dirty_names);
         gone.sort();
         gone.dedup();

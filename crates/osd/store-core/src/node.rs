@@ -341,6 +341,8 @@ pub struct Node {
     pub touched: bool,
     /// The data written last is likely to be read here.
     pub read_here: bool,
+    /// What its record adds to [`crate::nodes::Nodes::record_bytes`].
+    pub counted_bytes: u64,
 }
 
 impl Node {
@@ -365,6 +367,7 @@ impl Node {
             in_tree,
             touched: true,
             read_here: false,
+            counted_bytes: 0,
         }
     }
     /// The record, to be changed in generation `cur`.

@@ -7,6 +7,8 @@ use std::collections::VecDeque;
 use types::HObject;
 
 const RECENT_BITS: u32 = 12;
+/// The xattrs of a usual object, which its own cost in the cache includes.
+const USUAL_RECORD_BYTES: usize = 512;
 
 /// Nothing iterates over the hash map, so runs repeat. Its keys are the store's own, so nobody can flood it.
 pub struct Nodes {
@@ -15,6 +17,7 @@ pub struct Nodes {
     clock: VecDeque<u64>,
     /// The numbers that were looked up last, by their objects' hashes. Any may be outdated.
     recent: Vec<u64>,
+    record_bytes: u64,
 }
 
 fn slot(oid: &HObject) -> usize {
@@ -23,7 +26,12 @@ fn slot(oid: &HObject) -> usize {
 
 impl Nodes {
     pub fn new() -> Nodes {
-        Nodes { by_nid: FxHashMap::default(), clock: VecDeque::new(), recent: vec![0; 1 << RECENT_BITS] }
+        Nodes {
+            by_nid: FxHashMap::default(),
+            clock: VecDeque::new(),
+            recent: vec![0; 1 << RECENT_BITS],
+            record_bytes: 0,
+        }
     }
     pub fn len(&self) -> usize {
         self.by_nid.len()
@@ -40,9 +48,20 @@ impl Nodes {
         }
         self.clock.push_back(nid);
         self.by_nid.insert(nid, Box::new(node));
+        self.count_record(nid);
+    }
+    /// Xattrs and omap headers beyond the usual, as of the objects' loading or last checkpoint.
+    pub fn record_bytes(&self) -> u64 {
+        self.record_bytes
+    }
+    pub fn count_record(&mut self, nid: u64) {
+        let Some(node) = self.by_nid.get_mut(&nid) else { return };
+        let attrs = node.rec.attrs.iter().map(|attr| size_of_val(attr) + attr.0.len() + attr.1.len());
+        let bytes = (node.rec.header.len() + attrs.sum::<usize>()).saturating_sub(USUAL_RECORD_BYTES) as u64;
+        self.record_bytes = self.record_bytes + bytes - std::mem::replace(&mut node.counted_bytes, bytes);
     }
     pub fn remove(&mut self, nid: u64) -> Option<Box<Node>> {
-        self.by_nid.remove(&nid)
+        self.by_nid.remove(&nid).inspect(|node| self.record_bytes -= node.counted_bytes)
     }
     /// Moves the clock's hand by one object, and takes that out if `may_go` agrees.
     pub fn evict_one(&mut self, may_go: impl FnOnce(&mut Node) -> bool) -> Option<Box<Node>> {

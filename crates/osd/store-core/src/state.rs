@@ -436,7 +436,8 @@ impl State {
     /// numbers that were looked up must stay.
     pub fn evict(&mut self) {
         let mut steps = 64;
-        while steps > 0 && self.nodes.len() as u64 * 768 + self.slots * 900 > self.config.object_cache_bytes {
+        let bytes = |s: &Self| s.nodes.len() as u64 * 768 + s.nodes.record_bytes() + s.slots * 900;
+        while steps > 0 && bytes(self) > self.config.object_cache_bytes {
             steps -= 1;
             let may_go =
                 |node: &mut Node| node.generation <= self.installed && !std::mem::take(&mut node.touched);

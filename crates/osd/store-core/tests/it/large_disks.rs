@@ -377,3 +377,21 @@ fn a_grown_device_gives_room_whenever_the_power_fails() {
         assert!(w.store.statfs().available > 370 * MIB && faults(&w.dev).is_empty(), "seed {seed}");
     }
 }
+
+#[test]
+fn large_xattrs_count_in_the_cache_of_objects() {
+    let mut dice = Dice::new(1);
+    let mut w = world(48 * MIB, StoreConfig { object_cache_bytes: 256 << 10, ..small_config() }, &mut dice);
+    for n in 0..50 {
+        let mut txn = write(n, 0, Bytes::from_static(b"x"));
+        let value = noise(&mut dice, 64 << 10);
+        txn.ops.push(TxnOp::SetAttr { coll: pg(0), oid: object(n), name: "big".into(), value });
+        w.queue(txn).unwrap();
+        w.settle(&mut dice);
+    }
+    go_cold(&mut w, &mut dice);
+    for n in 0..50 {
+        w.store.stat(pg(0), &object(n)).unwrap();
+    }
+    assert!(w.store.counters().cached_objects < 10, "{:?}", w.store.counters());
+}
