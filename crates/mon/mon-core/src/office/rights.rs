@@ -18,6 +18,10 @@ use std::rc::Rc;
 /// `profile rbd` would let any hypervisor shut out all clients with one command.
 fn cap_args(a: &Ask) -> BTreeMap<String, String> {
     let mut out = BTreeMap::new();
+    // The keys that it changes are in its input, so no grant for some keys can cover it.
+    if a.prefix == "config-key swap" {
+        return out;
+    }
     for k in a.map.keys().filter(|k| *k != "prefix") {
         let list = if k == "caps" { a.list(k) } else { Vec::new() };
         if !list.is_empty() && list.len().is_multiple_of(2) {

@@ -150,6 +150,14 @@ fn table() -> String {
 }
 
 #[test]
+fn a_grant_for_some_keys_allows_no_swap() {
+    let swap = args(r#"{"prefix":"config-key swap","key":"x/a"}"#);
+    let may = |caps| rights::command(&peer(Role::Mon, "client.x", caps), Way::Service, &swap);
+    assert!(may(r#"allow command "config-key swap""#));
+    assert!(!may(r#"allow command "config-key swap" with key prefix "x/""#));
+}
+
+#[test]
 fn every_command_subscription_and_message_is_allowed_to_whom_the_table_says() {
     let now = table();
     if std::env::var_os("LOLIGO_RECORD").is_some() {
