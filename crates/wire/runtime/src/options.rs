@@ -249,7 +249,7 @@ options! {
     "mon_min_osdmap_epochs" Int "500" kept "Maps kept";
     "mon_max_osd" Int "10000" live "Largest OSD id plus one";
     "mon_data_avail_warn" Int "30" live "Per cent of free space that warns";
-    "mon_data_avail_crit" Int "5" live "Per cent of free space at which the monitor stops";
+    "mon_data_avail_crit" Int "5" live "Per cent of free space that is an error";
     "mon_data_size_warn" Size "16106127360" live "Size of the store that warns";
     "mon_clock_drift_allowed" Float "0.05" live "Seconds that clocks may differ";
     "mon_timecheck_interval" Float "300" live "Seconds between comparisons of the monitors' clocks";
@@ -262,7 +262,7 @@ options! {
     "mon_pg_warn_min_per_osd" Uint "0" kept "Fewer PGs per OSD warn";
     "mon_osd_warn_num_repaired" Uint "10" live "An OSD with more repairs than this warns";
     "mon_warn_pg_not_scrubbed_ratio" Float "0.5" live "A scrub that is late by this part of its interval warns; 0 for never";
-    "mon_warn_pg_not_deep_scrubbed_ratio" Float "0.75" live "The same for a deep scrub";
+    "mon_warn_pg_not_deep_scrubbed_ratio" Float "0.75" live "A deep scrub that is late by this part of its interval warns; 0 for never";
     "mon_warn_on_pool_no_app" Bool "true" live "Pools without an application warn";
     "mon_warn_on_pool_no_redundancy" Bool "true" live "Pools with one copy warn";
     "mon_warn_on_osd_down_out_interval_zero" Bool "true" live "An interval of 0 warns";
@@ -291,7 +291,7 @@ options! {
     // OSD
     "osd_data" Str "/var/lib/ceph/osd/$cluster-$id" start "Folder of the OSD";
     "osd_journal" Str "/var/lib/ceph/osd/$cluster-$id/journal" start "Journal";
-    "osd_journal_size" Size "5120" start "Size of a new journal file, MiB";
+    "osd_journal_size" Size "5120" start "MiB of a new journal. Unless it is set, a file gets 256 and a partition 1024";
     "osd_uuid" Uuid "" start "Identity of a new OSD";
     "osd_objectstore" Str "bluestore" start "Read and not obeyed: there is one store";
     "osd_max_object_size" Size "134217728" live "Largest object";
@@ -340,7 +340,7 @@ options! {
     "osd_client_message_size_cap" Size "524288000" start "Bytes of client messages in flight";
     "osd_op_complaint_time" Float "30" live "Seconds that make an operation slow";
     "osd_op_history_size" Uint "20" live "Finished operations remembered";
-    "osd_op_history_duration" Uint "600" live "Seconds that they are remembered";
+    "osd_op_history_duration" Uint "600" live "Seconds that finished operations are remembered";
     "osd_memory_target" Size "4294967296" live "Memory to stay within";
     "osd_default_notify_timeout" Uint "30" live "Seconds that a notify waits";
     "osd_max_scrubs" Int "1" live "Scrubs that an OSD takes part in at once";
@@ -357,7 +357,7 @@ options! {
     "osd_scrub_during_recovery" Bool "false" live "Scheduled scrubs start on an OSD that recovers";
     "osd_scrub_invalid_stats" Bool "true" live "A PG is scrubbed soon after a split or merge, to count its objects";
     "osd_scrub_sleep" Float "0" live "Seconds between the chunks of a scrub";
-    "osd_scrub_extended_sleep" Float "0" live "The same for a scheduled scrub outside the allowed hours";
+    "osd_scrub_extended_sleep" Float "0" live "Seconds between the chunks of a scheduled scrub outside the allowed hours";
     "osd_scrub_chunk_min" Int "5" live "Objects in a chunk after one that met writes";
     "osd_scrub_chunk_max" Int "25" live "Objects in a chunk";
     "osd_scrub_max_preemptions" Uint "5" live "Times that writes make a scrub read an object again, before they wait";
@@ -371,7 +371,7 @@ options! {
     "osd_class_default_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" kept "Classes that class-read and class-write cover";
     "osd_failsafe_full_ratio" Float "0.97" live "Health reports a full ratio above this. OSDs do not read it: they reserve space before each write";
     "osd_backoff_on_down" Bool "true" kept "Tell clients to hold operations on down PGs";
-    "osd_backoff_on_peering" Bool "false" kept "The same while peering";
+    "osd_backoff_on_peering" Bool "false" kept "Tell clients to hold operations on peering PGs";
     "osd_op_history_slow_op_size" Uint "20" live "Slow operations remembered";
     "osd_op_history_slow_op_threshold" Float "10" live "Seconds that make a finished operation worth remembering there";
     "osd_op_thread_timeout" Int "15" live "Seconds that an operation on an OSD's device may take before the OSD is marked down; 0 for no limit";
@@ -387,11 +387,11 @@ options! {
     "rbd_cache" Bool "true" live "Writes to an image may be answered before they are durable";
     "rbd_cache_policy" Str "writearound" live "`writethrough` is as without the cache";
     "rbd_cache_max_dirty" Size "25165824" live "So many bytes of an image at most";
-    "rbd_cache_writethrough_until_flush" Bool "true" live "Only after the first flush";
+    "rbd_cache_writethrough_until_flush" Bool "true" live "The cache holds writes back only after the first flush";
     "rbd_discard_granularity_bytes" Uint "65536" live "Smaller parts of a discard stay as they are";
-    "rbd_skip_partial_discard" Bool "true" live "That is so";
+    "rbd_skip_partial_discard" Bool "true" live "Discards leave parts below `rbd_discard_granularity_bytes` as they are";
     "rbd_blocklist_on_break_lock" Bool "true" live "Whoever loses an image's lock by force is shut out of the cluster";
-    "rbd_blocklist_expire_seconds" Uint "0" live "For so long; 0 leaves it to the monitors";
+    "rbd_blocklist_expire_seconds" Uint "0" live "Seconds that a client is shut out after its lock is broken; 0 leaves it to the monitors";
     "rbd_move_to_trash_on_remove" Bool "false" live "Removed images go to the trash";
     "rbd_move_to_trash_on_remove_expire_seconds" Uint "0" live "They stay there for so long at least";
     "rbd_default_clone_format" Str "auto" live "Version of a clone's bond with its parent";
@@ -401,7 +401,7 @@ options! {
     "rbd_default_stripe_count" Uint "0" live "Objects that a stripe goes over";
     "rbd_default_stripe_unit" Size "0" live "Bytes of a stripe in one object";
     "rados_osd_op_timeout" Secs "0" start "Seconds until an operation fails; 0 for never";
-    "rados_mon_op_timeout" Secs "0" start "The same for monitor commands";
+    "rados_mon_op_timeout" Secs "0" start "Seconds until a command to the monitors fails; 0 for never";
     "client_mount_timeout" Secs "300" start "Seconds to reach the cluster";
     "objecter_tick_interval" Float "5" kept "Seconds between ticks";
 }
