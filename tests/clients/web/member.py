@@ -259,7 +259,8 @@ def guards_the_session(alice: Client, bob: Client, projects: list[str]) -> None:
     same(bob.headers["location"], "/dashboard/")
     bob.ask("/dashboard/password")
     assert "present password is wrong" in bob.ask("/dashboard/password", {"original": "wrong", "password": ODD})[1]
-    same(bob.ask("/dashboard/password", {"original": PASSWORD, "password": ODD})[0], 303)
+    # The link that led to the form must not choose the password.
+    same(bob.ask("/dashboard/password?password=planted", {"original": PASSWORD, "password": ODD})[0], 303)
     Client(bob.host, "bob", ODD)
 
 

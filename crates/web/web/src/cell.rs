@@ -60,8 +60,6 @@ pub enum Cell {
     Time(String),
     /// Several values.
     List(Vec<Html>, String),
-    /// Anything else.
-    Html(Html),
 }
 
 impl HtmlSafe for Cell {}
@@ -99,7 +97,6 @@ impl Cell {
         match self {
             Cell::Text(t) | Cell::Code(t) | Cell::Time(t) | Cell::List(_, t) => t,
             Cell::Number(t, _) | Cell::Link(t, _) | Cell::Badge(t, _) => t,
-            Cell::Html(_) => "",
         }
     }
     pub(crate) fn sort_key(&self) -> (u64, String) {

@@ -132,7 +132,7 @@ impl Form {
     pub fn new(visit: &Visit, submit: impl Into<String>, fields: impl IntoIterator<Item = Field>) -> Form {
         let is_posted = visit.is_post();
         let fill = |mut field: Field| {
-            let given = visit.values(field.name);
+            let given = visit.entered(field.name);
             if is_posted || !given.is_empty() {
                 let clean = |value: &str| match field.input {
                     Input::Text | Input::Number(_) => value.trim().to_owned(),

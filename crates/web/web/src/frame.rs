@@ -248,6 +248,7 @@ fn visit(request: Request, cookie: &str, file: Option<Body>) -> Visit {
     let posted = form_urlencoded::parse(&request.body).into_owned();
     Visit {
         values: request.queries().chain(posted).collect(),
+        queried: request.queries().count(),
         // Only who knows the cookie can derive it. So no member keeps anything for a session.
         csrf: URL_SAFE_NO_PAD.encode(Sha256::new_with_prefix("csrf ").chain_update(cookie).finalize()),
         session: (!cookie.starts_with(ANONYMOUS)).then(|| cookie.to_owned()),

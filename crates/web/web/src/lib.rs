@@ -23,7 +23,7 @@ pub use form::{Field, Form};
 pub use frame::{Frame, Response, Site, browser_headers, is_page, is_upload};
 pub use table::{Column, ListQuery, PAGE_ROWS, Row, Table};
 pub use view::{Action, Block, Live, Meter, Page, Section};
-pub use visit::{Chrome, LOGIN, LOGOUT, NavGroup, ROOT, Visit, Work};
+pub use visit::{Chrome, LOGIN, NavGroup, ROOT, Visit, Work};
 
 /// A future that stays on its thread.
 pub type LocalFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + 'a>>;

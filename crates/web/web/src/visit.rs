@@ -8,8 +8,6 @@ use http_core::{Method, Request};
 pub const ROOT: &str = "/dashboard/";
 /// A site shows its login form here.
 pub const LOGIN: &str = "/dashboard/login";
-/// A site takes a POST here, and ends the session.
-pub const LOGOUT: &str = "/dashboard/logout";
 
 /// Links in the side bar, under one heading.
 #[derive(Clone, Debug)]
@@ -62,6 +60,8 @@ pub struct Visit {
     pub file: Option<Body>,
     /// The query's values, then those of a posted form.
     pub(crate) values: Vec<(String, String)>,
+    /// How many of them are the query's.
+    pub(crate) queried: usize,
     pub(crate) csrf: String,
 }
 
@@ -82,6 +82,12 @@ impl Visit {
     /// All values of this name.
     pub fn values(&self, name: &str) -> Vec<&str> {
         self.values.iter().filter(|(n, _)| n == name).map(|(_, value)| value.as_str()).collect()
+    }
+    /// The values for a form's field. A form posts to its own URL, whose query a stranger's link may have
+    /// chosen. Only an upload has its fields there.
+    pub(crate) fn entered(&self, name: &str) -> Vec<&str> {
+        let first = if self.request.method == Method::Post { self.queried } else { 0 };
+        self.values[first..].iter().filter(|(n, _)| n == name).map(|(_, value)| value.as_str()).collect()
     }
     /// The page that was wanted before the login. It is never one of another site.
     pub fn next(&self) -> String {

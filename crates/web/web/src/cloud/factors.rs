@@ -80,7 +80,7 @@ pub async fn enroll(s: &Session, visit: &Visit) -> Outcome {
     let mut random = [0; 20];
     runtime::System::random(&mut random);
     // No link chooses a user's secret.
-    if !visit.is_post() && !visit.value("secret").is_empty() {
+    if !visit.is_post() && !visit.values("secret").is_empty() {
         return Ok(Response::Redirect(visit.request.path.clone()));
     }
     let fields = [
