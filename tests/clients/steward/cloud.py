@@ -130,5 +130,14 @@ assert all(word in found for word in [lost, stray, snapshot["id"], "on 3 things"
 loligo("backup", "check", "--mend")
 assert "agree" in loligo("backup", "check") and stray.split("/")[1] in loligo("rbd", "trash", "ls", "volumes")
 assert ann("GET", f"{ann.volume}/volumes/{lost}")["volume"]["status"] == "error"
+
+say("a volume in error keeps its backups, and a backup's snapshot is the cloud's own")
+admin("POST", f"{admin.volume}/volumes/{spare}/action", {"os-reset_status": {"status": "error"}})
+assert f"{spare} is left out" in loligo("schedule", "run", "all") and backups(spare)
+admin("POST", f"{admin.volume}/volumes/{spare}/action", {"os-reset_status": {"status": "available"}})
+loligo("schedule", "run", "all")
+backend = admin("GET", f"{admin.volume}/volumes/{spare}")["volume"]["os-vol-host-attr:host"].split("#")[0]
+offered = admin("GET", f"{admin.volume}/os-snapshot-manage?host={backend}")
+assert not any(found["safe_to_manage"] for found in offered["manageable-snapshots"]), offered
 loligo("schedule", "remove", "all")
 assert "loligo-backup" not in loligo("rbd", "snap", "ls", f"volumes/volume-{spare}")

@@ -252,7 +252,10 @@ impl Restorer<'_> {
         let newest: BTreeMap<&Item, &Backup> =
             all.iter().filter(is_usable).map(|backup| (&backup.item, backup)).collect();
         let mut failed = 0;
-        for item in self.repository.files(records).await?.manifest.items {
+        let mut items = self.repository.files(records).await?.manifest.items;
+        // A volume may also be in an older backup of its former server.
+        items.sort_by_key(|item| std::cmp::Reverse(newest.get(item).map(|backup| backup.time())));
+        for item in items {
             let Some(backup) = newest.get(&item) else {
                 say::aside(&format!("{item} has no backup"));
                 continue;

@@ -11,7 +11,7 @@ use schedule::{Calendar, Retention, timestamp};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use steward_core::{Job, MANUAL, NO_STEWARD, Schedule, Selector, keys};
+use steward_core::{Job, MANUAL, NO_STEWARD, Schedule, Selector, Settings, keys};
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -120,16 +120,21 @@ async fn release_disks(cluster: &Cluster, run: &Run) -> anyhow::Result<()> {
     repository.locked(false, work).await
 }
 
-async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
-    let (settings, _) = cluster.settings().await?;
-    cluster.remove::<Schedule>(&name).await?;
+/// For a schedule that these earlier settings had, and that is gone.
+pub(super) async fn clean_up(cluster: &Cluster, settings: Settings, name: String) {
     let has_disks = |s: &Schedule| s.job == Job::Backup && s.select != [Selector::Records];
     if settings.schedules.get(&name).is_some_and(has_disks)
         && let Err(e) =
             release_disks(cluster, &Run { name, at: 0, settings, dir: crate::PACKAGE_FOLDER.into() }).await
     {
-        say::aside(&format!("its disks keep their snapshots loligo-backup.*: {e:#}"));
+        say::aside(&format!("a removed schedule's disks keep their snapshots loligo-backup.*: {e:#}"));
     }
+}
+
+async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
+    let (settings, _) = cluster.settings().await?;
+    cluster.remove::<Schedule>(&name).await?;
+    clean_up(cluster, settings, name).await;
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use anyhow::Context;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use steward_core::{Described, Entry, Gateway, Settings, StoreSettings, keys};
+use steward_core::{Described, Entry, Gateway, Schedule, Settings, StoreSettings, keys};
 
 /// The command line.
 #[derive(clap::Args)]
@@ -66,14 +66,24 @@ fn read_entries(file: &Path) -> anyhow::Result<BTreeMap<String, String>> {
 
 async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> anyhow::Result<()> {
     let (cluster, wanted) = (cluster.connect().await?, Settings::read(&entries));
-    let changes = Described::changes(&cluster.keys(keys::PREFIX).await?, entries);
+    let stored = cluster.keys(keys::PREFIX).await?;
+    let changes = Described::changes(&stored, entries);
     wanted.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
     for (name, store) in
         wanted.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
     {
         backup::prepare(store).await.with_context(|| format!("[stores.{name}]"))?;
     }
-    if changes.is_empty() { Ok(()) } else { cluster.change(&changes).await }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    cluster.change(&changes).await?;
+    for name in Settings::read(&stored).schedules.into_keys() {
+        if changes.get(&Schedule::key(&name)) == Some(&None) {
+            super::schedule::clean_up(&cluster, Settings::read(&stored), name).await;
+        }
+    }
+    Ok(())
 }
 
 /// Runs the command.

@@ -5,7 +5,7 @@
 use super::selection::Selection;
 use super::{Run, Tally, records, zone};
 use crate::Cluster;
-use crate::cloud::{self, COMPUTE, Resource};
+use crate::cloud::{self, COMPUTE, Disk, Resource};
 use anyhow::{Context, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository};
@@ -47,6 +47,10 @@ async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Result
         settings["server"] = server["server"].take();
     }
     Ok(settings)
+}
+
+fn local_disks(resource: &Resource) -> impl Iterator<Item = &Disk> {
+    resource.disks.iter().filter(|disk| disk.cluster.is_none())
 }
 
 /// Removes an image's snapshots that pass a test.
@@ -151,7 +155,7 @@ impl Saver<'_> {
         {
             files.manifest.settings = settings(api, item, resource).await?;
         }
-        for disk in &resource.disks {
+        for disk in local_disks(resource) {
             let how = Open { snap: Some(snapshot.to_owned()), read_only: true, ..Open::default() };
             let image =
                 LocalImage::open(&pool(&self.cluster.rados, &disk.pool).await?, &disk.image, &how).await?;
@@ -175,7 +179,11 @@ impl Saver<'_> {
         last: Option<&Backup>,
         tally: &mut Tally,
     ) -> anyhow::Result<()> {
-        ensure!(resource.disks.iter().all(|disk| disk.cluster.is_none()), "it has a disk in another cluster");
+        ensure!(local_disks(resource).next().is_some(), "it is in another cluster");
+        let foreign = resource.disks.iter().filter(|disk| disk.cluster.is_some());
+        tally.notes.extend(
+            foreign.map(|disk| format!("{item} is without {}, which is in another cluster", disk.device)),
+        );
         // Without the last backup, this one only takes longer.
         let earlier = match last {
             Some(last) => self.repository.files(last).await.unwrap_or_default(),
@@ -186,7 +194,7 @@ impl Saver<'_> {
         }
         let (rados, prefix) = (&self.cluster.rados, snapshot_prefix(self.repository, &self.run.name));
         let snapshot = format!("{prefix}{}.{:04x}", self.run.at, runtime::System::random_u64() as u16);
-        let places = || resource.disks.iter().map(|disk| (disk.pool.as_str(), disk.image.as_str()));
+        let places = || local_disks(resource).map(|disk| (disk.pool.as_str(), disk.image.as_str()));
         let take = with_images(rados, places(), async |images| {
             Ok(rbd::group::snap_together(images, &snapshot).await?)
         });
@@ -279,8 +287,11 @@ pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyho
                 }
             }
         }
-        let is_selected =
-            |item: &Item| selection.items.contains_key(item) || saves_records && item.kind == Kind::Records;
+        let is_selected = |item: &Item| {
+            selection.items.contains_key(item)
+                || selection.unsettled.contains(item)
+                || saves_records && item.kind == Kind::Records
+        };
         for backup in expired(run, &own_backups(cluster, repository, &run.name).await?, is_selected)? {
             repository.forget(backup.id).await?;
             tally.removed += 1;

@@ -16,6 +16,8 @@ pub struct Selection {
     pub api: Option<Api>,
     /// Each has its disks. A volume of a selected server is only there.
     pub items: BTreeMap<Item, Resource>,
+    /// Those that are selected, but cannot be read now, such as a volume in `error`.
+    pub unsettled: BTreeSet<Item>,
 }
 
 fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
@@ -51,7 +53,7 @@ impl Selection {
     /// A server or volume that is named, and missing, is a failure in `tally`.
     pub async fn of(run: &Run, cluster: &Cluster, tally: &mut Tally) -> anyhow::Result<Selection> {
         let (selectors, mut items) = (&run.schedule().select, BTreeMap::new());
-        let mut api = None;
+        let (mut api, mut unsettled) = (None, BTreeSet::new());
         if selectors.iter().any(Selector::needs_cloud) {
             let inventory =
                 Inventory::fetch(api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?)).await?;
@@ -63,6 +65,20 @@ impl Selection {
                     attached.extend(resource.disks.iter().filter_map(|disk| disk.volume.as_ref()));
                     items.insert(Item { kind, id: resource.id.clone() }, resource.clone());
                 }
+            }
+            for (kind, resource) in resources(&inventory).filter(|(_, resource)| !resource.is_settled) {
+                let mut selecting =
+                    selectors.iter().filter(|selector| is_selected(selector, kind, resource)).peekable();
+                if selecting.peek().is_none() {
+                    continue;
+                }
+                let item = Item { kind, id: resource.id.clone() };
+                if selecting.any(|selector| matches!(selector, Selector::Server(_) | Selector::Volume(_))) {
+                    tally.fail(&item, &anyhow!("its status is {}", resource.status));
+                } else if kind == Kind::Volume && resource.status == "error" {
+                    tally.notes.push(format!("{item} is left out, since its status is error"));
+                }
+                unsettled.insert(item);
             }
             for selector in selectors
                 .iter()
@@ -89,7 +105,7 @@ impl Selection {
                 _ => {}
             }
         }
-        Ok(Selection { api, items })
+        Ok(Selection { api, items, unsettled })
     }
 
     /// Notes the failures of a run's items, but for those that were deleted meanwhile.

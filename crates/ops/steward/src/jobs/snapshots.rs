@@ -135,18 +135,28 @@ impl Series {
                 "/image/v2/images/{}",
                 text(&api.ask_in(COMPUTE, "POST", &path, json!({"createImage": image})).await?["image_id"])
             );
-            await_status(api, &path, "/status", "active").await.map(|_| path)
+            await_status(api, &path, "/status", "active").await
         };
         // The copy of a local disk takes too long for a freeze.
         let starts_from_volume = server.disks.first().is_some_and(|disk| disk.volume.is_some());
-        let path =
-            if starts_from_volume { selection.frozen(server, tally, take).await? } else { take.await? };
-        let patch = json!([{"op": "replace", "path": "/owner", "value": server.project}]).to_string();
-        api.send("PATCH", &path, "application/openstack-images-v2.1-json-patch", patch.into()).await?;
+        if starts_from_volume {
+            selection.frozen(server, tally, take).await?
+        } else {
+            take.await?
+        };
+        let owned_by = |project: &str| {
+            format!("/image/v2/images?instance_uuid={}&owner={project}&limit=1000", server.id)
+        };
+        // Also those that an interrupted run has left with the steward's project.
+        let made = api.get(&owned_by(&api.project)).await?;
+        for image in items(&made["images"]).iter().filter(|image| self.time(text(&image[PROPERTY])).is_some())
+        {
+            let path = format!("/image/v2/images/{}", text(&image["id"]));
+            let patch = json!([{"op": "replace", "path": "/owner", "value": server.project}]).to_string();
+            api.send("PATCH", &path, "application/openstack-images-v2.1-json-patch", patch.into()).await?;
+        }
 
-        let all = api
-            .get(&format!("/image/v2/images?instance_uuid={}&owner={}&limit=1000", server.id, server.project))
-            .await?;
+        let all = api.get(&owned_by(&server.project)).await?;
         let expired = self.expired(
             items(&all["images"]).iter().map(|image| (text(&image[PROPERTY]).to_owned(), image)),
             usize::MAX,
