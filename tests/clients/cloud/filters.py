@@ -187,9 +187,9 @@ def closed_connections_are_forgotten_soon():
     passing = new_port("passing", private)
     lab.bind(passing, "h1")
     lab.until("port", passing, "ACTIVE")
-    assert tap(passing) in sh("h1", "nft -t list table bridge labh1-flows")
+    assert tap(passing) in sh("h1", "nft -t list sets bridge")
     lab.bind(passing, None)
-    wait("a former port's sets", lambda: tap(passing) in sh("h1", "nft -t list table bridge labh1-flows"), False)
+    wait("a former port's sets", lambda: f"overflow-{tap(passing)}" in sh("h1", "nft -t list sets bridge"), False)
     for near, other in (kept, again):
         other.sendall(b"x")
         assert near.recv(1) == b"x"
@@ -320,8 +320,8 @@ def ports_and_routers_fail_alone_and_say_why():
 
 def rules():
     """All that the first host's agent has loaded, without the connections."""
-    tables = ["list table bridge labh1", "-t list table bridge labh1-flows", "list table inet labh1-tunnels",
-              "list table inet br-ext"]
+    tables = ["list table bridge labh1", "-t list table bridge labh1-flows", "-t list table bridge labh1-flows6",
+              "list table inet labh1-tunnels", "list table inet br-ext"]
     return sorted(sh("h1", "; ".join(f"{NFT} {table} 2>&1 || :" for table in tables)).splitlines())
 
 
@@ -375,6 +375,7 @@ def vanished_rules_come_back():
     for command in [
         "flush table bridge labh1",
         "delete table bridge labh1-flows",
+        "delete table bridge labh1-flows6",
         "flush chain bridge labh1 to-forward",
         "flush chain bridge labh1 mark-forward",
         f"flush chain bridge labh1 {to_server}",

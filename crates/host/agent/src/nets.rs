@@ -91,8 +91,8 @@ impl Nets {
             self.balancers.retain(&balancers).await;
             let new = plan.clone();
             let (done, kernel) = spawn_blocking(move || (kernel.apply(&new), kernel)).await?;
+            self.balancers.update(&plan, balancers, |network| kernel.has_refused(network));
             self.kernel = Some(kernel);
-            self.balancers.update(&plan, balancers);
             // One broken network must not leave the guests of all others without answers.
             let served = self.services.update(&plan);
             applied = done?;

@@ -67,7 +67,7 @@ pub fn fuzz(mut data: &[u8]) {
         if let Ok(Message::Connections(all)) = serde_json::from_slice(json) {
             for line in connections::addition("t", &[FUZZ_TAP.to_owned()], &all).lines() {
                 let (set, entries) = line.split_once(" { ").expect("a line has entries");
-                assert!(set.starts_with("add element bridge t-flows ") && set.ends_with(FUZZ_TAP), "{line}");
+                assert!(set.starts_with("add element bridge t-flows") && set.ends_with(FUZZ_TAP), "{line}");
                 assert!(!entries.contains([';', '{', '#']), "{line}");
             }
         }

@@ -6,7 +6,7 @@ use crate::flows;
 use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Longer than any timeout of [`crate::flows`].
 const SECONDS_MAX: u32 = 86_400;
@@ -44,22 +44,24 @@ pub fn read(set: &str, listing: &Value) -> Vec<Connection> {
 /// The text for `nft` that adds connections. They come from another host, so only those count that fit a
 /// set of these taps.
 pub fn addition(tag: &str, taps: &[String], connections: &[Connection]) -> String {
-    let sets: BTreeMap<String, bool> = taps.iter().flat_map(|tap| flows::connection_sets(tap)).collect();
-    let mut entries: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for Connection { set, protocol, from, to, seconds } in connections {
-        if sets.get(set).is_some_and(|is_v6| [from, to].iter().all(|end| end.is_ipv6() == *is_v6)) {
-            let key = format!("{protocol} . {} . {} . {} . {}", from.ip(), from.port(), to.ip(), to.port());
-            entries
-                .entry(set)
-                .or_default()
-                .push(format!("{key} timeout {}s", seconds.clamp(&1, &SECONDS_MAX)));
+    let mut text = String::new();
+    for family in flows::FAMILIES {
+        let sets: BTreeSet<String> =
+            taps.iter().flat_map(|tap| flows::connection_sets(family, tap)).collect();
+        let mut entries: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for Connection { set, protocol, from, to, seconds } in connections {
+            if sets.contains(set) && [from, to].iter().all(|end| end.is_ipv6() == (family == flows::V6)) {
+                let key =
+                    format!("{protocol} . {} . {} . {} . {}", from.ip(), from.port(), to.ip(), to.port());
+                let seconds = seconds.clamp(&1, &SECONDS_MAX);
+                entries.entry(set).or_default().push(format!("{key} timeout {seconds}s"));
+            }
+        }
+        for (set, all) in entries {
+            text += &format!("add element bridge {} {set} {{ {} }}\n", family.table(tag), all.join(", "));
         }
     }
-    let table = flows::table(tag);
-    let line = |(set, all): (&str, Vec<String>)| {
-        format!("add element bridge {table} {set} {{ {} }}\n", all.join(", "))
-    };
-    entries.into_iter().map(line).collect()
+    text
 }
 
 #[cfg(test)]

@@ -12,12 +12,13 @@ fn filters(tag: &str, plan: &Plan) -> Table {
     table
 }
 
-/// The tables that [`crate::delta`] can change in place: that of connections, and that of the filters.
-pub fn tables(tag: &str, plan: &Plan) -> [Table; 2] {
-    [flows::tracking(tag, plan), filters(tag, plan)]
+/// The tables that [`crate::delta`] can change in place: those of connections, and that of the filters.
+pub fn tables(tag: &str, plan: &Plan) -> [Table; 3] {
+    let [v4, v6] = flows::FAMILIES.map(|family| flows::tracking(family, tag, plan));
+    [v4, v6, filters(tag, plan)]
 }
 
-/// The text for `nft` that replaces all tables but that of connections, in one step.
+/// The text for `nft` that replaces all tables but those of connections, in one step.
 pub fn text(tag: &str, plan: &Plan) -> String {
     let (filters, receiver) = (filters(tag, plan), tunnels::receiver(tag, plan));
     format!("table bridge {tag}\ndelete table bridge {tag}\n{filters}{receiver}")

@@ -7,7 +7,8 @@
 //! Each port has its own bounded sets, apart for the connections that its guest opens and those that others
 //! open. A full set drops nothing: replies in the connections that do not fit are left to the rules.
 //!
-//! The sets have their own table, so replacing the filters ([`crate::rules`]) forgets nothing.
+//! The sets have their own tables, so replacing the filters ([`crate::rules`]) forgets nothing. Each IP
+//! version has one, since Linux finds a set by a linear search of its table.
 
 use crate::marks::{self, ANY_GUEST, FROM, HOOKS, Side, TO};
 use crate::names;
@@ -24,8 +25,46 @@ const TCP_CLOSING: &str = "1m";
 const UDP: &str = "3m";
 const OTHER: &str = "1m";
 
-/// Suffix of sets, protocol, type of addresses.
-const FAMILIES: [(&str, &str, &str); 2] = [("4", "ip", "ipv4_addr"), ("6", "ip6", "ipv6_addr")];
+/// A version of IP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Family {
+    /// In the names of sets.
+    version: &'static str,
+    /// At the end of its table's name.
+    suffix: &'static str,
+    /// The protocol, as `nft` calls it.
+    ip: &'static str,
+    /// The type of its addresses.
+    address: &'static str,
+    /// A later fragment is worth nothing without the first one, which is filtered.
+    is_later_fragment: &'static str,
+    is_error: &'static str,
+    is_request: &'static str,
+}
+
+/// IPv4.
+pub const V4: Family = Family {
+    version: "4",
+    suffix: "",
+    ip: "ip",
+    address: "ipv4_addr",
+    is_later_fragment: "ip frag-off & 0x1fff != 0",
+    is_error: "icmp type { destination-unreachable, time-exceeded, parameter-problem }",
+    is_request: "icmp type { echo-request, timestamp-request }",
+};
+/// IPv6.
+pub const V6: Family = Family {
+    version: "6",
+    suffix: "6",
+    ip: "ip6",
+    address: "ipv6_addr",
+    is_later_fragment: "frag frag-off != 0",
+    is_error: "icmpv6 type { destination-unreachable, packet-too-big, time-exceeded, parameter-problem }",
+    is_request: "icmpv6 type echo-request",
+};
+/// Both.
+pub const FAMILIES: [Family; 2] = [V4, V6];
+
 const IS_TCP: &str = "meta l4proto tcp";
 const IS_UDP: &str = "meta l4proto udp";
 const IS_OTHER: &str = "meta l4proto != tcp meta l4proto != udp";
@@ -35,9 +74,11 @@ const NO_PORT: &str = " & 0";
 const PROTOCOLS: [(&str, &str); 3] = [(IS_TCP, ""), (IS_UDP, ""), (IS_OTHER, NO_PORT)];
 const IS_CLOSING: &str = "tcp flags & (fin | rst) != 0";
 
-/// The table's name.
-pub fn table(tag: &str) -> String {
-    format!("{tag}-flows")
+impl Family {
+    /// The name of its table.
+    pub fn table(self, tag: &str) -> String {
+        format!("{tag}-flows{}", self.suffix)
+    }
 }
 
 /// The connections of one port and IP version that were opened from one side.
@@ -82,52 +123,43 @@ fn overflow(tap: &str) -> String {
 }
 
 /// Marks replies.
-fn recall(side: Side, tap: &str) -> Vec<String> {
+fn recall(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<String> {
     let found = format!("{} return", marks::set(side.reply));
-    let mut rules = Vec::new();
-    for (version, ip, _) in FAMILIES {
-        let Sets { opening, known, .. } = Sets::new(opposite(side), version, tap);
-        for (protocol, mask) in PROTOCOLS {
-            rules.push(format!("ether type {ip} {protocol} {} @{known} {found}", reply_key(ip, mask)));
-        }
-        rules.push(format!("ether type {ip} {} @{opening} {found}", reply_key(ip, "")));
-    }
-    rules
+    let Sets { opening, known, .. } = Sets::new(opposite(side), version, tap);
+    let known = PROTOCOLS.map(|(protocol, mask)| format!("{protocol} {} @{known}", reply_key(ip, mask)));
+    let all = known.into_iter().chain([format!("{} @{opening}", reply_key(ip, ""))]);
+    all.map(|is_reply| format!("ether type {ip} {is_reply} {found}")).collect()
 }
 
 /// Tracks a packet that the filters have accepted. An `update` of a full set ends its rule.
-fn remember(side: Side, tap: &str) -> Vec<String> {
-    let mut rules = Vec::new();
-    for (version, ip, _) in FAMILIES {
-        let (sets, key) = (Sets::new(opposite(side), version, tap), reply_key(ip, ""));
-        rules.push(format!("ether type {ip} {IS_CLOSING} {key} @{} {}", sets.known, sets.close(&key)));
-    }
-    rules.push(format!("{} return", marks::none(side.by_rule)));
+fn remember(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<String> {
+    let (sets, reply) = (Sets::new(opposite(side), version, tap), reply_key(ip, ""));
+    let mut rules = vec![
+        format!("ether type {ip} {IS_CLOSING} {reply} @{} {}", sets.known, sets.close(&reply)),
+        format!("{} return", marks::none(side.by_rule)),
+    ];
     let overflow = overflow(tap);
     if side == FROM {
         rules.extend(
             PROTOCOLS.map(|(p, mask)| format!("{p} meta l4proto . th sport{mask} @{overflow} return")),
         );
     }
-    for (version, ip, _) in FAMILIES {
-        let (sets, key, portless) = (Sets::new(side, version, tap), key(ip, ""), key(ip, NO_PORT));
-        let Sets { opening, known, closing } = &sets;
-        let track = |set: &str, key: &str, timeout: &str| {
-            format!("update @{set} {{ {key} timeout {timeout} }} return")
-        };
-        let steps = [
-            format!(
-                "tcp flags & (syn | ack) == syn delete @{closing} {{ {key} }} {}",
-                track(opening, &key, TCP_OPENING)
-            ),
-            format!("{IS_CLOSING} {}", sets.close(&key)),
-            format!("{IS_TCP} {key} @{closing} {}", sets.close(&key)),
-            format!("tcp flags & (ack | fin | rst) == ack {}", track(known, &key, TCP_ESTABLISHED)),
-            format!("{IS_UDP} {}", track(known, &key, UDP)),
-            format!("{IS_OTHER} {}", track(known, &portless, OTHER)),
-        ];
-        rules.extend(steps.map(|step| format!("ether type {ip} {step}")));
-    }
+    let (sets, key, portless) = (Sets::new(side, version, tap), key(ip, ""), key(ip, NO_PORT));
+    let Sets { opening, known, closing } = &sets;
+    let track =
+        |set: &str, key: &str, timeout: &str| format!("update @{set} {{ {key} timeout {timeout} }} return");
+    let steps = [
+        format!(
+            "tcp flags & (syn | ack) == syn delete @{closing} {{ {key} }} {}",
+            track(opening, &key, TCP_OPENING)
+        ),
+        format!("{IS_CLOSING} {}", sets.close(&key)),
+        format!("{IS_TCP} {key} @{closing} {}", sets.close(&key)),
+        format!("tcp flags & (ack | fin | rst) == ack {}", track(known, &key, TCP_ESTABLISHED)),
+        format!("{IS_UDP} {}", track(known, &key, UDP)),
+        format!("{IS_OTHER} {}", track(known, &portless, OTHER)),
+    ];
+    rules.extend(steps.map(|step| format!("ether type {ip} {step}")));
     if side == TO {
         let note = |mask| format!("update @{overflow} {{ meta l4proto . th dport{mask} timeout {UDP} }}");
         rules.extend(PROTOCOLS.map(|(protocol, mask)| format!("{protocol} {}", note(mask))));
@@ -149,54 +181,40 @@ pub fn subport_taps(plan: &Plan, parents: &[String]) -> Vec<String> {
     subports.map(|p| names::tap(&p.id)).collect()
 }
 
-/// The names of the sets with a port's connections, each with true if they are of IPv6.
-pub fn connection_sets(tap: &str) -> Vec<(String, bool)> {
-    let mut all = Vec::new();
-    for side in [FROM, TO] {
-        for (version, ..) in FAMILIES {
-            let Sets { opening, known, closing } = Sets::new(side, version, tap);
-            all.extend([opening, known, closing].map(|name| (name, version == "6")));
-        }
-    }
-    all
+/// The names of the sets with a port's connections.
+pub fn connection_sets(family: Family, tap: &str) -> impl Iterator<Item = String> {
+    let sets = [FROM, TO].map(|side| Sets::new(side, family.version, tap));
+    sets.into_iter().flat_map(|Sets { opening, known, closing }| [opening, known, closing])
 }
 
 /// Names and types of a port's sets.
-fn sets(tap: &str) -> Vec<(String, String)> {
-    let typed = |(name, is_v6): (String, bool)| {
-        let (.., address) = FAMILIES[usize::from(is_v6)];
-        (name, format!("inet_proto . {address} . inet_service . {address} . inet_service"))
-    };
+fn sets(family: Family, tap: &str) -> Vec<(String, String)> {
+    let kind = format!("inet_proto . {0} . inet_service . {0} . inet_service", family.address);
     let overflow = (overflow(tap), "inet_proto . inet_service".to_owned());
-    [overflow].into_iter().chain(connection_sets(tap).into_iter().map(typed)).collect()
+    [overflow].into_iter().chain(connection_sets(family, tap).map(|name| (name, kind.clone()))).collect()
 }
 
 /// The table of a plan's connections.
-pub fn tracking(tag: &str, plan: &Plan) -> Table {
-    let (mut table, taps) = (Table::new(&table(tag)), taps(plan));
+pub fn tracking(family: Family, tag: &str, plan: &Plan) -> Table {
+    let (mut table, taps) = (Table::new(&family.table(tag)), taps(plan));
     for tap in &taps {
-        for (name, kind) in sets(tap) {
+        for (name, kind) in sets(family, tap) {
             table.set(
                 name,
                 Set { options: format!(" size {SIZE}; flags dynamic,timeout;"), ..Set::of(&kind) },
             );
         }
         for side in [FROM, TO] {
-            table.chain(format!("recall-{}-{tap}", side.name), recall(side, tap));
-            table.chain(format!("remember-{}-{tap}", side.name), remember(side, tap));
+            table.chain(format!("recall-{}-{tap}", side.name), recall(family, side, tap));
+            table.chain(format!("remember-{}-{tap}", side.name), remember(family, side, tap));
         }
     }
+    let Family { ip, is_later_fragment, is_error, is_request, .. } = family;
     let reply = format!("{} return", marks::set(FROM.reply | TO.reply));
     let recall = vec![
-        // A later fragment is worth nothing without the first one, which is filtered.
-        format!("ip frag-off & 0x1fff != 0 {reply}"),
-        format!("frag frag-off != 0 {reply}"),
-        format!("icmp type {{ destination-unreachable, time-exceeded, parameter-problem }} {reply}"),
-        format!(
-            "icmpv6 type {{ destination-unreachable, packet-too-big, time-exceeded, parameter-problem }} {reply}"
-        ),
-        "icmp type { echo-request, timestamp-request } return".to_owned(),
-        "icmpv6 type echo-request return".to_owned(),
+        format!("{is_later_fragment} {reply}"),
+        format!("{is_error} {reply}"),
+        format!("{is_request} return"),
     ];
     for (step, priority, mut rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
         for Side { name, device, .. } in [FROM, TO] {
@@ -206,44 +224,48 @@ pub fn tracking(tag: &str, plan: &Plan) -> Table {
         }
         table.chain(step, rules);
         for at in HOOKS {
-            table.chain(
-                format!("{step}-{at}"),
-                [hook(at, priority), format!("{} jump {step}", marks::any(ANY_GUEST))],
-            );
+            let jump = format!("meta protocol {ip} {} jump {step}", marks::any(ANY_GUEST));
+            table.chain(format!("{step}-{at}"), [hook(at, priority), jump]);
         }
     }
     table
 }
 
-/// The text for `nft`. It replaces the table's rules and maps, and keeps the connections.
+/// The text for `nft`. It replaces the tables' rules and maps, and keeps the connections.
 pub fn flows(tag: &str, plan: &Plan) -> String {
-    let table = tracking(tag, plan);
-    let (name, maps) = (&table.name, table.sets.iter().filter(|(_, set)| set.is_map));
-    let mut text = format!("table bridge {name}\nflush table bridge {name}\n");
-    for (map, _) in maps {
-        text += &format!(
-            "add map bridge {name} {map} {{ type ifname : verdict; }}\nflush map bridge {name} {map}\n"
-        );
+    let mut text = String::new();
+    for table in FAMILIES.map(|family| tracking(family, tag, plan)) {
+        let name = &table.name;
+        text += &format!("table bridge {name}\nflush table bridge {name}\n");
+        for (map, _) in table.sets.iter().filter(|(_, set)| set.is_map) {
+            text += &format!(
+                "add map bridge {name} {map} {{ type ifname : verdict; }}\nflush map bridge {name} {map}\n"
+            );
+        }
+        text += &table.to_string();
     }
-    text + &table.to_string()
+    text
 }
 
 /// The text that removes the sets and chains which [`flows`] no longer uses. `listing` is the output of
 /// `nft --terse list sets bridge`.
 pub fn prune(tag: &str, plan: &Plan, listing: &str) -> String {
-    let table = table(tag);
-    let head = format!("table bridge {table} {{");
-    let lines = listing.lines().skip_while(|line| *line != head).take_while(|line| *line != "}");
-    let present = lines.filter_map(|line| line.trim().strip_prefix("set ")?.strip_suffix(" {"));
-    let used: BTreeSet<String> = taps(plan).iter().flat_map(|tap| sets(tap)).map(|(name, _)| name).collect();
-    let (mut chains, mut sets) = (String::new(), String::new());
-    for set in present.filter(|set| !used.contains(*set)) {
-        sets += &format!("delete set bridge {table} {set}\n");
-        let Some(tap) = set.strip_prefix(&overflow("")) else { continue };
-        for step in ["recall-from", "recall-to", "remember-from", "remember-to"] {
-            chains += &format!("delete chain bridge {table} {step}-{tap}\n");
+    let (mut chains, mut unused) = (String::new(), String::new());
+    for family in FAMILIES {
+        let table = family.table(tag);
+        let head = format!("table bridge {table} {{");
+        let lines = listing.lines().skip_while(|line| *line != head).take_while(|line| *line != "}");
+        let present = lines.filter_map(|line| line.trim().strip_prefix("set ")?.strip_suffix(" {"));
+        let used: BTreeSet<String> =
+            taps(plan).iter().flat_map(|tap| sets(family, tap)).map(|(name, _)| name).collect();
+        for set in present.filter(|set| !used.contains(*set)) {
+            unused += &format!("delete set bridge {table} {set}\n");
+            let Some(tap) = set.strip_prefix(&overflow("")) else { continue };
+            for step in ["recall-from", "recall-to", "remember-from", "remember-to"] {
+                chains += &format!("delete chain bridge {table} {step}-{tap}\n");
+            }
         }
     }
     // A set can go only after the rules that name it.
-    chains + &sets
+    chains + &unused
 }

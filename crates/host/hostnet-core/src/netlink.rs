@@ -8,8 +8,9 @@ pub(crate) const ATTRIBUTE_HEADER: usize = 4;
 const NFTABLES: u8 = 10;
 /// `NFPROTO_BRIDGE`.
 const BRIDGE: u8 = 7;
-/// `NLMSG_ERROR`, `NFNL_MSG_BATCH_BEGIN` and `NFNL_MSG_BATCH_END`.
+/// `NLMSG_ERROR`, `NLMSG_DONE`, `NFNL_MSG_BATCH_BEGIN` and `NFNL_MSG_BATCH_END`.
 const ERROR: u16 = 2;
+const DONE: u16 = 3;
 const BEGIN: u16 = 16;
 const END: u16 = 17;
 /// `RTM_DELLINK`.
@@ -43,6 +44,23 @@ pub(crate) fn messages(mut bytes: &[u8]) -> impl Iterator<Item = Message<'_>> {
     })
 }
 
+/// The types and values in a list of attributes.
+pub(crate) fn attributes(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+    std::iter::from_fn(move || {
+        let length = usize::from(u16_at(rest, 0)?);
+        let attribute = (u16_at(rest, 2)? & TYPE_MASK, rest.get(ATTRIBUTE_HEADER..length)?);
+        rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
+        Some(attribute)
+    })
+}
+
+/// One request outside of a transaction.
+pub(crate) fn request(kind: u16, flags: u16, family: u8, attributes: &[(u16, &[u8])]) -> Vec<u8> {
+    let mut one = Batch::default();
+    one.push(kind, REQUEST | flags, [family, 0, 0, 0], attributes.iter().copied());
+    one.bytes
+}
+
 /// The first error number in the kernel's answers to a batch.
 pub fn error(answers: &[u8]) -> Option<i32> {
     let errors = messages(answers).filter(|m| u16_at(m.0, 4) == Some(ERROR));
@@ -62,13 +80,11 @@ impl<'a> Message<'a> {
     }
     /// Types and values.
     pub fn attributes(self) -> impl Iterator<Item = (u16, &'a [u8])> {
-        let mut rest = self.0.get(MESSAGE_HEADER + FAMILY_HEADER..).unwrap_or_default();
-        std::iter::from_fn(move || {
-            let length = usize::from(u16_at(rest, 0)?);
-            let attribute = (u16_at(rest, 2)? & TYPE_MASK, rest.get(ATTRIBUTE_HEADER..length)?);
-            rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
-            Some(attribute)
-        })
+        attributes(self.0.get(MESSAGE_HEADER + FAMILY_HEADER..).unwrap_or_default())
+    }
+    /// True for an error, and for the end of a dump.
+    pub fn is_last(self) -> bool {
+        matches!(u16_at(self.0, 4), Some(ERROR | DONE))
     }
     pub fn get(self, wanted: u16) -> Option<&'a [u8]> {
         self.attributes().find(|(kind, _)| *kind == wanted).map(|(_, value)| value)

@@ -48,7 +48,7 @@ pub fn receiver(tag: &str, plan: &Plan) -> String {
     )
 }
 
-/// A chain for the table of [`crate::rules`]: no guest and no router sends VXLAN to a host. It sees packets
+/// A chain for the table of [`crate::rules`]: no guest, router or balancer sends VXLAN to a host. It sees packets
 /// after a router's NAT. Tenants' own tunnels to other addresses pass.
 pub fn senders(table: &mut Table, plan: &Plan) {
     let physical = plan.networks.iter().filter(|n| matches!(n.wire, Wire::Bridge(_) | Wire::Vlan(..)));
@@ -63,7 +63,12 @@ pub fn senders(table: &mut Table, plan: &Plan) {
     let mut lines = vec![hook("prerouting", -290)];
     for (ip, kind, is_v6) in [("ip", "ipv4_addr", false), ("ip6", "ipv6_addr", true)] {
         table.set(format!("hosts-{ip}"), Set::of(kind).with(hosts(plan, is_v6)));
-        lines.push(format!("udp dport {VXLAN_PORT} iifname @physical {ip} daddr @hosts-{ip} drop"));
+        // Balancers are in no plan that comes here, so their legs go by their names.
+        let balancers =
+            [true, false].map(|is_isolated| format!("\"{}*\"", names::balancer_leg("", is_isolated)));
+        for devices in ["@physical".to_owned()].into_iter().chain(balancers) {
+            lines.push(format!("udp dport {VXLAN_PORT} iifname {devices} {ip} daddr @hosts-{ip} drop"));
+        }
     }
     table.chain("tunnels", lines);
 }

@@ -5,7 +5,7 @@ use crate::faults::{self, Faults};
 use crate::plan::{Plan, Wire};
 use crate::things::Thing;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The faults of the ports whose networks the cloud has left out, since this host lacks their wire.
 pub fn unmapped(plan: &Plan) -> Faults {
@@ -18,26 +18,35 @@ pub fn unmapped(plan: &Plan) -> Faults {
         .collect()
 }
 
-/// Takes the devices out of `wanted` that could cut the host off, and gives the faults that follow. `links`
-/// is what `ip -json -details link show` says.
-pub fn protect(plan: &Plan, links: &Value, wanted: &mut BTreeSet<Thing>) -> Faults {
+/// The networks whose devices could cut the host off, with the reasons. `links` is what
+/// `ip -json -details link show` says.
+pub fn refused(plan: &Plan, links: &Value) -> BTreeMap<String, String> {
     let link = |name: &str| links.as_array().into_iter().flatten().find(|link| link["ifname"] == name);
+    let reason = |wire: &Wire| match wire {
+        // A bond would take a guest's device as one more of its links.
+        Wire::Bridge(name) if link(name)?["linkinfo"]["info_kind"] != "bridge" => {
+            Some(format!("{name} is no bridge, and a flat network needs one"))
+        }
+        // A VLAN device takes its frames before the parent's own master sees them.
+        Wire::Vlan(name, _) => Some(format!(
+            "{name} belongs to {}, which its bridges must name instead",
+            link(name)?["master"].as_str()?
+        )),
+        _ => None,
+    };
+    plan.networks.iter().filter_map(|n| Some((n.id.clone(), reason(&n.wire)?))).collect()
+}
+
+/// Takes the devices of the [`refused`] networks out of `wanted`, and gives the faults that follow.
+pub fn protect(plan: &Plan, refused: &BTreeMap<String, String>, wanted: &mut BTreeSet<Thing>) -> Faults {
     let mut faults = unmapped(plan);
     for n in &plan.networks {
-        let reason = match &n.wire {
-            // A bond would take a guest's device as one more of its links.
-            Wire::Bridge(name) if link(name).is_some_and(|l| l["linkinfo"]["info_kind"] != "bridge") => {
-                wanted.retain(|t| t.bridge() != Some(name));
-                format!("{name} is no bridge, and a flat network needs one")
-            }
-            // A VLAN device takes its frames before the parent's own master sees them.
-            Wire::Vlan(name, _) => {
-                let Some(master) = link(name).and_then(|l| l["master"].as_str()) else { continue };
-                wanted.retain(|t| !matches!(t, Thing::Vlan { parent, .. } if parent == name));
-                format!("{name} belongs to {master}, which its bridges must name instead")
-            }
-            _ => continue,
-        };
+        let Some(reason) = refused.get(&n.id) else { continue };
+        wanted.retain(|t| match &n.wire {
+            Wire::Bridge(name) => t.bridge() != Some(name),
+            Wire::Vlan(name, _) => !matches!(t, Thing::Vlan { parent, .. } if parent == name),
+            _ => true,
+        });
         let reason = format!("The host cannot set up the network's devices: {reason}");
         faults.extend(faults::users(plan, &n.id).map(|id| (id.clone(), reason.clone())));
     }
@@ -74,7 +83,11 @@ mod tests {
             }))
             .unwrap();
             let mut things = wanted(&plan, "t");
-            assert_eq!(protect(&plan, &links, &mut things).contains_key("b"), is_refused, "{wire}");
+            assert_eq!(
+                protect(&plan, &refused(&plan, &links), &mut things).contains_key("b"),
+                is_refused,
+                "{wire}"
+            );
             let is_outside =
                 |t: &Thing| matches!(t, Thing::Vlan { .. }) || t.bridge().is_some_and(|b| b != "lob-a");
             assert_eq!(things.iter().any(is_outside), !is_refused, "{wire}");

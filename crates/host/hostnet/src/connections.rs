@@ -10,13 +10,19 @@ use hostnet_core::flows;
 /// # Errors
 /// When `nft` fails.
 pub fn export(tag: &str, taps: &[String]) -> Result<Vec<Connection>, Failure> {
-    let (table, mut all) = (flows::table(tag), Vec::new());
-    // One run for each: nftables 1.0.6 finds no set if a batch lists several.
-    for (set, _) in taps.iter().flat_map(|tap| flows::connection_sets(tap)) {
-        let listing = run("nft", &["--json", "--numeric", "list", "set", "bridge", &table, &set], "", false)?;
-        let listing = serde_json::from_str(&listing)
-            .map_err(|e| Failure::Refused { program: "nft", says: format!("its JSON is unreadable: {e}") })?;
-        all.extend(read(&set, &listing));
+    let mut all = Vec::new();
+    for family in flows::FAMILIES {
+        let table = family.table(tag);
+        // One run for each: nftables 1.0.6 finds no set if a batch lists several.
+        for set in taps.iter().flat_map(|tap| flows::connection_sets(family, tap)) {
+            let listing =
+                run("nft", &["--json", "--numeric", "list", "set", "bridge", &table, &set], "", false)?;
+            let listing = serde_json::from_str(&listing).map_err(|e| Failure::Refused {
+                program: "nft",
+                says: format!("its JSON is unreadable: {e}"),
+            })?;
+            all.extend(read(&set, &listing));
+        }
     }
     Ok(all)
 }

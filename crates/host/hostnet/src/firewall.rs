@@ -81,9 +81,13 @@ pub fn load(tag: &str, text: &str) -> Result<(), Failure> {
     run("nft", &["-f", "-"], &(notices::signature(tag) + text), false).map(drop)
 }
 
-/// Loads a text that has the table of connections. These are forgotten if that table cannot be mended.
+fn removal_of_flows(tag: &str) -> String {
+    flows::FAMILIES.map(|family| removal("bridge", &family.table(tag))).concat()
+}
+
+/// Loads a text that has the tables of connections. These are forgotten if a table cannot be mended.
 fn load_with_flows(tag: &str, text: &str) -> Result<(), Failure> {
-    load(tag, text).or_else(|_| load(tag, &(removal("bridge", &flows::table(tag)) + text)))
+    load(tag, text).or_else(|_| load(tag, &(removal_of_flows(tag) + text)))
 }
 
 /// The reason why `nft` refuses a plan's filters, if it does.
@@ -176,7 +180,8 @@ impl Firewall {
         }
         drop(loaded);
 
-        let mut tables = vec![tag.clone(), flows::table(&tag), tunnels::table(&tag)];
+        let mut tables = vec![tag.clone(), tunnels::table(&tag)];
+        tables.extend(flows::FAMILIES.map(|family| family.table(&tag)));
         tables.extend(bridge.map(|bridge| bridge.name().to_owned()));
         let (notices, loaded) = (Notices::new(&tag, tables), Arc::downgrade(&self.loaded));
         let thread = thread::Builder::new().name("firewall".to_owned());
@@ -189,8 +194,10 @@ impl Firewall {
     pub fn remove(&mut self) -> Result<(), Failure> {
         let mut loaded = lock(&self.loaded);
         let tag = &self.tag;
-        let tables = [("bridge", tag), ("bridge", &flows::table(tag)), ("inet", &tunnels::table(tag))];
-        load(tag, &tables.map(|(family, table)| removal(family, table)).concat())?;
+        load(
+            tag,
+            &[removal("bridge", tag), removal_of_flows(tag), removal("inet", &tunnels::table(tag))].concat(),
+        )?;
         (loaded.plan, loaded.saved) = Default::default();
         Ok(())
     }

@@ -30,6 +30,8 @@ pub struct Kernel {
     last: Option<Plan>,
     /// The result of the last plan.
     applied: Applied,
+    /// See [`uplinks::refused`].
+    refused: BTreeMap<String, String>,
 }
 
 /// What is missing after [`Kernel::apply`]. All the rest of the plan is there.
@@ -108,7 +110,15 @@ impl Kernel {
         }
         let (filters, last, applied) = Default::default();
         let links = LinkWatch::new().map_err(|source| Failure::Program { program: "netlink", source })?;
-        Ok(Kernel { tag: tag.to_owned(), firewall: Firewall::new(tag), links, filters, last, applied })
+        Ok(Kernel {
+            tag: tag.to_owned(),
+            firewall: Firewall::new(tag),
+            links,
+            filters,
+            last,
+            applied,
+            refused: BTreeMap::new(),
+        })
     }
     /// From now on, guests' filters that another program removes come back, and guests are closed meanwhile.
     ///
@@ -171,6 +181,11 @@ impl Kernel {
         applied
     }
 
+    /// True for a network of the last plan whose devices could have cut the host off.
+    pub fn has_refused(&self, network: &str) -> bool {
+        self.refused.contains_key(network)
+    }
+
     fn reconcile(&mut self, plan: &Plan) -> Result<Applied, Failure> {
         if self.last.as_ref() == Some(plan) {
             return Ok(Applied::default());
@@ -183,7 +198,8 @@ impl Kernel {
             return Err(Failure::Name(name));
         }
         let (mut wanted, mut host) = (devices::supported(wanted(plan, &self.tag)), read_space("")?);
-        let unsafe_uplinks = uplinks::protect(plan, &host.links, &mut wanted);
+        self.refused = uplinks::refused(plan, &host.links);
+        let unsafe_uplinks = uplinks::protect(plan, &self.refused, &mut wanted);
         self.filters.retain(|space, _| wanted.contains(&Thing::Space(space.clone())));
         let (mut faults, mut errors, mut left) = (Faults::new(), Errors::new(), Vec::new());
         for round in 0..=ROUNDS {

@@ -141,10 +141,11 @@ impl Balancers {
     }
 
     /// Starts these, or changes them, in the background. The host must have the plan's networks.
-    pub fn update(&mut self, plan: &Plan, balancers: Vec<Balancer>) {
+    pub fn update(&mut self, plan: &Plan, balancers: Vec<Balancer>, is_refused: impl Fn(&str) -> bool) {
         let mut indexes = BTreeMap::new();
         for balancer in balancers {
-            let (id, links) = (balancer.id.clone(), links(plan, &balancer));
+            let is_safe = !balancer.interfaces.iter().any(|interface| is_refused(&interface.leg.network));
+            let (id, links) = (balancer.id.clone(), links(plan, &balancer).filter(|_| is_safe));
             let index =
                 |l: &Link| *indexes.entry(l.bridge.clone()).or_insert_with(|| devices::index(&l.bridge).ok());
             let bridges = links.iter().flatten().map(index).collect();

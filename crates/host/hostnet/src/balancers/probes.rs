@@ -19,8 +19,10 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 /// Open probes of one balancer.
 const OPEN_MAX: usize = 256;
-/// Between the starts of two of them. So one balancer cannot keep the agent busy.
-const SPACING: Duration = Duration::from_millis(2);
+/// Between the starts of two probes on a host. So balancers cannot keep the agent busy.
+const SPACING: Duration = Duration::from_millis(1);
+/// One probe of each balancer waits for it, so they take turns.
+static HOSTS_TURN: Mutex<()> = Mutex::const_new(());
 
 struct Shared {
     space: String,
@@ -109,7 +111,7 @@ async fn monitor(shared: Rc<Shared>, member: String, monitor: Monitor, to: Socke
     loop {
         ticks.tick().await;
         let _permit = shared.permits.acquire().await;
-        let turn = shared.turn.lock().await;
+        let turn = (shared.turn.lock().await, HOSTS_TURN.lock().await);
         sleep(SPACING).await;
         drop(turn);
         let socket = match open(&shared.space, monitor.kind, to) {

@@ -116,8 +116,27 @@ async fn without_job(hand: &Hand, disk: &Inspected, copy: &DiskCopy) -> Result<C
     let command = r#"{"execute":"query-block"}"#.to_owned();
     let devices = hand.call(MonitorCommand { domain: disk.domain.clone(), command, flags: 0 }).await?;
     let image = copy.to.source.name().rsplit('/').next().unwrap_or_default();
-    if !devices.contains(image) {
+    if !names_image(&devices, image) {
         return Ok(CopyState::NoJob);
     }
     cut(hand, disk.domain.uuid).await.map(|()| CopyState::Off)
+}
+
+/// Whether QEMU's answer has this name whole: `vm-1-disk-1` is not in `vm-1-disk-10`.
+fn names_image(devices: &str, image: &str) -> bool {
+    let is_of_name = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+    devices.match_indices(image).any(|(at, _)| {
+        !devices[..at].ends_with(is_of_name) && !devices[at + image.len()..].starts_with(is_of_name)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_image_is_not_found_in_a_longer_name() {
+        let devices = r#"{"file": "json:{\"pool\": \"p\", \"image\": \"vm-1-disk-10\"}", "x": "/a/old-b"}"#;
+        let found =
+            ["vm-1-disk-10", "vm-1-disk-1", "old-b", "b"].map(|name| super::names_image(devices, name));
+        assert_eq!(found, [true, false, true, false]);
+    }
 }
