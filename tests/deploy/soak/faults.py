@@ -31,19 +31,23 @@ def a_disk_hangs(site, dice):
     host, number, folder = any_osd(site, dice)
     host(f"fsfreeze --freeze {folder}")
     try:
+        assert not site.admin.holds(f"timeout 3 ceph tell osd.{number} bench 4096 4096"), "the OSD still writes"
         yield f"osd.{number}"
     finally:
         host(f"fsfreeze --unfreeze {folder}")
 
 
 @contextmanager
-def a_disk_fills(site, dice):
-    host, number, folder = any_osd(site, dice)
-    # Small pieces take what the large one leaves.
-    host(f"""cd {folder}; fallocate -l $(($(df -B1 --output=avail . | tail -n1) - 8000000)) ballast
-        n=0; while fallocate -l 256K ballast$n 2>/dev/null; do n=$((n + 1)); done""")
-    yield f"osd.{number}"
-    host(f"rm {folder}/ballast*")
+def disks_fill(site, dice):
+    """The lab's disks are in memory, so their limit is lowered to a little above what they hold."""
+    fullest = max(osd["utilization"] for osd in site.admin.ceph("osd df")["nodes"])
+    site.admin(f"ceph osd set-full-ratio {fullest / 100 + 0.01:.3f}")
+    site.admin("systemd-run --unit ballast --collect loligo rados -p disks bench 600 write -b 1M -t 2 --no-cleanup")
+    until("an OSD is full", lambda: "OSD_FULL" in site.admin.ceph("health")["checks"])
+    site.admin("systemctl stop ballast")
+    yield f"at {fullest + 1:.0f} %"
+    site.admin("ceph osd set-full-ratio 0.95")
+    site.admin("loligo rados -p disks ls | grep ^benchmark_data | xargs loligo rados -p disks rm")
 
 
 @contextmanager
@@ -75,6 +79,21 @@ def a_host_loses_power(site, dice):
 
 
 @contextmanager
+def a_host_dies_for_long(site, dice):
+    """Its guests restart on the other host."""
+    host = dice.choice(list(site.guests.values())).host()
+    host.cut_power()
+
+    def are_elsewhere():
+        return all(guest.host() is not host and guest.show()["status"] == "ACTIVE" for guest in site.guests.values())
+
+    until("its guests run elsewhere", are_elsewhere)
+    yield host.name
+    boot(host)
+    until("its fence is lifted", lambda: f"{host.address}:0/0" not in site.admin("ceph osd blocklist ls 2>&1"), 300)
+
+
+@contextmanager
 def a_guest_moves(site, dice):
     """No fault, but it spreads the guests again after those of their hosts."""
     name = dice.choice(list(site.guests))
@@ -88,4 +107,13 @@ def a_guest_moves(site, dice):
     yield name
 
 
-ALL = [daemons_are_killed, a_disk_hangs, a_disk_fills, a_disk_is_replaced, a_host_is_cut_off, a_host_loses_power, a_guest_moves]
+ALL = [
+    daemons_are_killed,
+    a_disk_hangs,
+    disks_fill,
+    a_disk_is_replaced,
+    a_host_is_cut_off,
+    a_host_loses_power,
+    a_host_dies_for_long,
+    a_guest_moves,
+]

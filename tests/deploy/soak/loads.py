@@ -128,12 +128,19 @@ class Files(Load):
         self.closers = [self.writer.shutdown, self.reader.shutdown]
 
     def write(self, slot, data):
-        file = self.writer.open(b"new", "w", 0o600)
-        self.writer.write(file, data, 0)
-        self.writer.fsync(file, 0)
-        self.writer.close(file)
-        self.writer.rename(b"new", b"%d" % slot)
-        self.writer.sync_fs()
+        import cephfs
+
+        try:
+            file = self.writer.open(b"new", "w", 0o600)
+            try:
+                self.writer.write(file, data, 0)
+                self.writer.fsync(file, 0)
+            finally:
+                self.writer.close(file)
+            self.writer.rename(b"new", b"%d" % slot)
+            self.writer.sync_fs()
+        except cephfs.NoSpace as e:
+            raise Unanswered(e) from e
 
     def read(self, slot):
         file = self.reader.open(b"%d" % slot, "r")

@@ -21,12 +21,18 @@ def who(address, port, seconds=10):
         return None
 
 
-def story(lab):
-    cloud = Cloud(lab, members=1)
+def open_subnet(cloud):
+    """Lets the network `private`, and so its balancers, reach the guests. Answers its subnet."""
     api = cloud.api
     [subnet] = api("GET", f"{NETWORK}/subnets?network_id={cloud.network_id('private')}&ip_version=4")["subnets"]
     [group] = api("GET", f"{NETWORK}/security-groups?name=default&project_id={api.project}")["security_groups"]
     api.network("security_group_rule", security_group_id=group["id"], direction="ingress", remote_ip_prefix=subnet["cidr"])
+    return subnet
+
+
+def story(lab):
+    cloud = Cloud(lab, members=1)
+    api, subnet = cloud.api, open_subnet(cloud)
     monitor = {"type": "HTTP", "delay": 2, "timeout": 2, "max_retries": 1, "max_retries_down": 2}
     pool = {"name": "web", "protocol": "HTTP", "lb_algorithm": "ROUND_ROBIN", "healthmonitor": monitor}
     listeners = [{"protocol": p, "protocol_port": n, "default_pool": {"name": "web"}} for p, n in (("TCP", 80), ("HTTP", 88))]

@@ -10,13 +10,13 @@ import random
 import shutil
 import time
 
-from cloudlab import NETWORK, STORAGE_HOSTS, Cloud
+from cloudlab import STORAGE_HOSTS, Cloud
 from lab import WORK, until, write
 from soak import faults, loads
 from soak.growth import Growth
 from storagelab import healthy
 from stories import fire_drill
-from stories.balancers import API
+from stories.balancers import API, open_subnet
 
 fetch = fire_drill.fetch
 SEED, SECONDS = int(os.environ.get("SOAK_SEED", 1)), 60 * int(os.environ.get("SOAK_MINUTES", 10))
@@ -31,6 +31,8 @@ keep = { last = 3 }
 POOLS = f"""
 # The lab's disks and processors are small and shared, which is not the cluster's doing.
 for code in MON_DISK_LOW MON_SLOW OSD_SLOW_DISK; do ceph health mute $code --sticky; done
+# Caches then are full early, and what grows later is a leak.
+ceph config set osd osd_memory_target 256M
 ceph osd erasure-code-profile set narrow k=2 m=1
 ceph osd pool create coded 8 8 erasure narrow --autoscale-mode off; ceph osd pool set coded allow_ec_overwrites true
 ceph osd pool application enable coded rbd
@@ -70,10 +72,7 @@ class Site(Cloud):
 
     def balance(self):
         """Puts a balancer before the guests, and answers its floating address."""
-        api = self.api
-        [subnet] = api("GET", f"{NETWORK}/subnets?network_id={self.network_id('private')}&ip_version=4")["subnets"]
-        [group] = api("GET", f"{NETWORK}/security-groups?name=default&project_id={api.project}")["security_groups"]
-        api.network("security_group_rule", security_group_id=group["id"], direction="ingress", remote_ip_prefix=subnet["cidr"])
+        api, subnet = self.api, open_subnet(self)
         pool = {"protocol": "TCP", "lb_algorithm": "ROUND_ROBIN"}
         pool["members"] = [{"address": guest.address, "protocol_port": 8000} for guest in self.guests.values()]
         pool["healthmonitor"] = {"type": "TCP", "delay": 3, "timeout": 3, "max_retries": 1}
