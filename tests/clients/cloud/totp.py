@@ -75,3 +75,10 @@ assert "Too many" in str(refusal(password(ann), code(ann)))
 
 set_rules(bob, [["totp"]])
 log_in(code(bob))
+
+# Setting up an authenticator that no rule would ask for is refused.
+cat = new_user("cat")
+set_rules(cat, [["password"]])
+enrolment = {"secret": SECRET, "passcode": code(cat).passcode, "password": "p"}
+own = session.Session(v3.Auth(URL, [password(cat)], unscoped=True))
+assert own.put(f"{URL}/users/{cat}/totp", json=enrolment, raise_exc=False).status_code == 409

@@ -89,11 +89,11 @@ def bring_records(move):
     say("a dry run, and the import, write nothing into the pools")
     sh("for domain in $(virsh list --name); do virsh suspend $domain; done")
     before = move.objects()
-    rehearsed = move.run("openstack clouds.yaml --dry-run")
+    dry_run = move.run("openstack clouds.yaml --dry-run")
     assert move.run("status") == "0 imported records are not committed\n"
     said = move.run("openstack clouds.yaml --hashes hashes")
     print(said)
-    assert said.splitlines()[1:] == rehearsed.splitlines()[1:], rehearsed
+    assert said.splitlines()[1:] == dry_run.splitlines()[1:], dry_run
     again = move.run("openstack clouds.yaml --hashes hashes").splitlines()[1:]
     assert all(line.split()[2:] == ["0", "0"] for line in again), again
     assert move.objects() == before and any(key.startswith("rbd_data.") for _, key in before)

@@ -73,8 +73,8 @@ request! {
         /// As the source's API shows them. Each has an `id`.
         records: List<Json, BATCH_MAX>,
     }
-    /// The query of `POST /rehearsals/{id}`.
-    pub struct Rehearsal: Closed {
+    /// The query of `POST /dry-runs/{id}`.
+    pub struct DryRun: Closed {
         /// It begins with the cloud as it is.
         first: crate::Switch,
     }

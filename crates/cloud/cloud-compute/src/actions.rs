@@ -473,7 +473,7 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
     s.zone = args.availability_zone.or(s.zone);
     let need = Need { zone: s.zone.clone(), host: args.host, ..Need::of(&s.size) };
     let need = create::completed(state, need, &s);
-    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    let turn = ctx.random_u64();
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
     others::delete_shelved_image(state, When::from(ctx.now), &s);
     others::bind(state, When::from(ctx.now), &s);

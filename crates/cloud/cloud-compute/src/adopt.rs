@@ -29,7 +29,7 @@ pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(
         return Err(Fault::conflict("It is still being handed back. Try again when it has stopped."));
     }
     let need = create::completed(state, Need { zone: s.zone.clone(), ..Need::of(&s.size) }, &s);
-    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    let turn = ctx.random_u64();
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
     others::bind(state, now, &s);
     let (power, then) = if runs { (Power::Running, VmState::Active) } else { (Power::Off, VmState::Stopped) };

@@ -129,7 +129,7 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
     let told: Told = body(ctx)?;
     ctx.here.hosts.hear(ctx.now, &host.name);
-    let session = || u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    let session = || ctx.random_u64();
     if let Some(Err(grant)) = told.sequence.map(|s| ctx.here.hosts.admit(&host.name, s, session)) {
         return Ok(Answer::json(200, &json!(grant)));
     }

@@ -330,7 +330,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
     }
     let wires = others::wires_for(state, &s.project, &plan.networks);
     let need = completed(state, Need { wires, ..plan.need.clone() }, &s);
-    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    let turn = ctx.random_u64();
     let found = place(&state.compute, &need, turn);
     let action = history::begin(ctx, state, &s, "create");
     match found {

@@ -17,7 +17,7 @@ pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> Need {
 }
 
 fn choose(ctx: &Ctx<'_>, state: &State, need: &Need) -> Result<String, String> {
-    place(&state.compute, need, u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default()))
+    place(&state.compute, need, ctx.random_u64())
 }
 
 /// The target of a live migration, or the reason why there is none.

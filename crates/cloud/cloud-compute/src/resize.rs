@@ -30,7 +30,7 @@ fn move_to(
     kind: MigrationKind,
     need: Need,
 ) -> Result<(), Halt> {
-    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    let turn = ctx.random_u64();
     let need = create::completed(state, need, &s);
     let host = place(&state.compute, &need, turn).map_err(Fault::bad_request)?;
     let by = migrations::initiator(ctx);

@@ -50,10 +50,15 @@ const OF_ONE_MAX: usize = 32;
 const ALL_MAX: usize = 200;
 
 /// The user whose work is done one piece at a time, so that nobody keeps the workers from others' logins.
-fn owner(work: &Work) -> Option<&String> {
+fn owner(work: &Work) -> Option<String> {
     match work {
-        Work::Check { who, .. } | Work::Tls(tls_core::work::Work::KeyPair { user: who, .. }) => Some(who),
-        Work::OpenId(provider, _) => Some(&provider.issuer),
+        Work::Check { who, .. } | Work::Tls(tls_core::work::Work::KeyPair { user: who, .. }) => {
+            Some(who.clone())
+        }
+        // Anybody can ask each of these, so a flood of one kind must leave the others alone.
+        Work::OpenId(provider, question) => {
+            Some(format!("{} {:?}", provider.issuer, std::mem::discriminant(question)))
+        }
         _ => None,
     }
 }
@@ -76,7 +81,7 @@ impl Checks {
             return Err(Box::new(ask));
         }
         if let Some(who) = owner(work) {
-            if let Some(others) = self.behind.get_mut(who) {
+            if let Some(others) = self.behind.get_mut(&who) {
                 if others.len() >= OF_ONE_MAX {
                     return Err(Box::new(ask));
                 }
@@ -84,7 +89,7 @@ impl Checks {
                 self.count += 1;
                 return Ok(None);
             }
-            self.behind.insert(who.clone(), Vec::new());
+            self.behind.insert(who, Vec::new());
         }
         self.next += 1;
         self.count += 1;
@@ -98,7 +103,7 @@ impl Checks {
         ask.done.push((work.clone(), done));
         let mut all = vec![ask];
         if let Some(who) = owner(&work) {
-            all.append(&mut self.behind.remove(who).unwrap_or_default());
+            all.append(&mut self.behind.remove(&who).unwrap_or_default());
         }
         self.count -= all.len();
         Some((work, all))

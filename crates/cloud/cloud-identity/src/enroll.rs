@@ -30,8 +30,13 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     let credential =
         UserCredential { id, user: user.id.clone(), project: None, credential_type, blob: body.secret };
     user_credentials::add(ctx, state, credential)?;
+    user.options.insert(ENABLED.into(), json!(true));
     if rules(&user).is_empty() {
-        user.options.extend([(ENABLED.into(), json!(true)), (RULES.into(), json!([["password", TOTP]]))]);
+        user.options.insert(RULES.into(), json!([["password", TOTP]]));
+    } else if !rules(&user).iter().flatten().any(|method| method == TOTP) {
+        return Err(
+            Fault::conflict("An administrator has set rules for your logins, and none has totp.").into()
+        );
     }
     user.tokens_from = micros(ctx.now);
     state.identity.users.put(user);

@@ -80,10 +80,11 @@ pub fn parse_rules(value: &Value) -> Result<Vec<Vec<String>>, Fault> {
     })
 }
 
-/// The rules that bind a user; none if any method will do.
+/// The rules that bind a user; none if any method will do. An import may have brought rules with methods
+/// that are unknown here. They bind, too, and no login fits them.
 pub fn rules(user: &User) -> Vec<Vec<String>> {
     let rules = user.options.get(RULES).filter(|_| user.has_option(ENABLED));
-    rules.and_then(|rules| parse_rules(rules).ok()).unwrap_or_default()
+    rules.and_then(|rules| serde_json::from_value(rules.clone()).ok()).unwrap_or_default()
 }
 
 fn signature(key: &Key, content: &str) -> String {

@@ -2,7 +2,7 @@
 
 use crate::record::{Import, Record, refuse};
 use crate::{balancer, compute, identity, image, network, volume};
-use cloud_api::import::{Batch, Finding, Kind, Outcome, Rehearsal, Severity};
+use cloud_api::import::{Batch, DryRun, Finding, Kind, Outcome, Severity};
 use cloud_api::{NoContent, Success};
 use cloud_route::Query;
 use cloud_state::compute::Imported;
@@ -109,14 +109,14 @@ pub fn store(ctx: &Ctx<'_>, state: &mut State, batch: Batch) -> Result<Success<O
     Ok(Success::new(outcome))
 }
 
-/// `POST /rehearsals/{id}`: the same on a copy of the state in the leader's memory.
-pub fn rehearse(
+/// `POST /dry-runs/{id}`: the same on a copy of the state in the leader's memory.
+pub fn dry_run(
     ctx: &Ctx<'_>,
     state: &State,
-    Query(query): Query<Rehearsal>,
+    Query(query): Query<DryRun>,
     batch: Batch,
 ) -> Result<Success<Outcome>, Halt> {
-    let (mut held, id) = (ctx.here.rehearsal.borrow_mut(), ctx.param("id"));
+    let (mut held, id) = (ctx.here.dry_run.borrow_mut(), ctx.param("id"));
     if query.first {
         *held = Some((id.to_owned(), state.clone()));
     }
@@ -125,8 +125,8 @@ pub fn rehearse(
     store(ctx, copy, batch)
 }
 
-/// `DELETE /rehearsals/{id}`.
+/// `DELETE /dry-runs/{id}`.
 pub fn forget(ctx: &Ctx<'_>, _: &State) -> Result<NoContent, Halt> {
-    ctx.here.rehearsal.borrow_mut().take_if(|(id, _)| id == ctx.param("id"));
+    ctx.here.dry_run.borrow_mut().take_if(|(id, _)| id == ctx.param("id"));
     Ok(NoContent::EMPTY)
 }

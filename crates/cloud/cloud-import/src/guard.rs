@@ -72,14 +72,22 @@ pub fn check_change(before: &State, after: &State) -> Result<(), Fault> {
                 !stays || rewrites_disks(new) || new.disks != old.disks || new.nics != old.nics
             }
             Some(_) => rewrites_disks(new),
-            None => new.is_going() && old.disks.iter().any(|disk| takes_volume(&disk.source)),
+            None => {
+                let mut steps = new.task.iter().flat_map(|task| &task.steps);
+                let reimages = steps.any(|(_, step)| matches!(step, Step::Reimage(_)));
+                new.is_going() && old.disks.iter().any(|disk| takes_volume(&disk.source))
+                    || reimages && new.volumes().next().is_some_and(|root| has(Kind::Volume, root))
+            }
         }
     };
     let moves = blamed([&before.volume.moves, &after.volume.moves], |id, _, new| {
         new.is_some() && has(Kind::Volume, id)
     });
+    // A swap ends by discarding its target's image.
+    let swaps = after.volume.swaps.changed_keys().filter_map(|key| after.volume.swaps.get(key));
+    let target = swaps.map(|swap| swap.new_volume.as_str()).find(|id| has(Kind::Volume, id));
     let found = [
-        ("Volume", blamed([&before.volume.volumes, &after.volume.volumes], volume).or(moves)),
+        ("Volume", blamed([&before.volume.volumes, &after.volume.volumes], volume).or(moves).or(target)),
         ("Snapshot", blamed([&before.volume.snapshots, &after.volume.snapshots], snapshot)),
         ("Backup", blamed([&before.volume.backups, &after.volume.backups], backup)),
         ("Image", blamed([&before.image.images, &after.image.images], image)),

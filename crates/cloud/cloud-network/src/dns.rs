@@ -27,12 +27,13 @@ pub fn parse_domain(text: &str) -> Result<String, Fault> {
 
 /// Applies a request's `dns_name`: one label, alone or before the network's domain.
 pub fn set_name(all: &Tables, p: &mut Port, text: &str) -> Result<(), Fault> {
-    p.dns_name = text.to_ascii_lowercase();
-    if text.is_empty() {
+    let name = text.to_ascii_lowercase();
+    if name.is_empty() {
+        p.dns_name = name;
         return Ok(());
     }
     let domain = format!(".{}.", all.networks.get(&p.network).map_or(DEFAULT_DOMAIN, domain));
-    let label = p.dns_name.strip_suffix(&domain).unwrap_or(&p.dns_name);
+    let label = name.strip_suffix(&domain).unwrap_or(&name);
     if !is_label(label) {
         let says = format!("'{text}' is not a host name of one label, alone or followed by '{domain}'");
         return Err(reason("dns_name", says));
@@ -42,6 +43,7 @@ pub fn set_name(all: &Tables, p: &mut Port, text: &str) -> Result<(), Fault> {
         let says = format!("Another project has the name {label} in network {}.", p.network);
         return Err(fault(409, "DuplicateRecordSet", says));
     }
+    p.dns_name = name;
     Ok(())
 }
 

@@ -135,8 +135,14 @@ fn set_gateway(
     Ok(())
 }
 
+/// Routes of one router: Kubernetes has one for each node.
+const WAYS_MAX: usize = 5000;
+
 /// Each next hop must be a neighbour, and not the router itself.
 fn check_ways(all: &Tables, r: &Router, ways: &[Way]) -> Result<(), Fault> {
+    if ways.len() > WAYS_MAX {
+        return Err(fault(400, "RoutesExhausted", format!("A router has at most {WAYS_MAX} routes.")));
+    }
     let own: Vec<&Port> = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).collect();
     let subnets: Vec<&Subnet> =
         own.iter().flat_map(|p| &p.ips).filter_map(|f| all.subnets.get(&f.subnet)).collect();

@@ -77,6 +77,10 @@ impl Ctx<'_> {
         self.draws.set(n + 1);
         mac(&self.request.dice, &[b"draw", &n.to_le_bytes()])
     }
+    /// The same as a number.
+    pub fn random_u64(&self) -> u64 {
+        u64::from_le_bytes(self.random()[..8].try_into().unwrap_or_default())
+    }
     /// A new id: 32 digits, as identity, projects and users have.
     pub fn new_id(&self) -> String {
         id_of(&self.random())

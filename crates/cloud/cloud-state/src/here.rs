@@ -109,7 +109,7 @@ pub struct Here {
     /// By backend; nothing before the first look at it.
     pub backends: BTreeMap<String, Health>,
     /// The id of an import's dry run, and the state as it would be so far.
-    pub rehearsal: RefCell<Option<(String, crate::State)>>,
+    pub dry_run: RefCell<Option<(String, crate::State)>>,
 }
 
 impl Here {
@@ -126,7 +126,7 @@ impl Here {
             announced: Announced::default(),
             ceph: None,
             backends: BTreeMap::new(),
-            rehearsal: RefCell::default(),
+            dry_run: RefCell::default(),
         }
     }
 }

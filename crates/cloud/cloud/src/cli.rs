@@ -286,7 +286,6 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
     Ok(say::line(&format!("{} holds {keys} records and the cloud's secret", file.display()))?)
 }
 
-/// Says what becomes of the former members.
 /// The members go on if it is interrupted.
 fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
     call::<IgnoredAny>(dir, &Operation::ReplaceSecret { ends_sessions })?;
@@ -304,6 +303,7 @@ fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
     )?)
 }
 
+/// Says what becomes of the former members.
 fn say_fencing(is_fencing: bool) -> std::io::Result<()> {
     say::line(if is_fencing {
         "at its start, this cloud shuts all former members out of the storage and the hosts"

@@ -10,6 +10,16 @@ use subtle::ConstantTimeEq;
 const SHORT_CUT: usize = 54;
 /// scrypt's memory. Keystone's default takes 64 MiB.
 const SCRYPT_BYTES_MAX: u64 = 256 << 20;
+const SCRYPT_PASSES_MAX: u8 = 16;
+/// Anybody can make a member check a hash, by its user's name. Keystone's defaults are 12 and 25,000.
+const BCRYPT_COST_MAX: u32 = 16;
+const PBKDF2_ROUNDS_MAX: u32 = 2_000_000;
+/// A shorter sum would take other passwords, too.
+const SUM_BYTES_MIN: usize = 16;
+
+fn is_affordable(cost: &str) -> bool {
+    cost.parse().is_ok_and(|cost: u32| cost <= BCRYPT_COST_MAX)
+}
 
 /// For pbkdf2, passlib writes `.` in place of `+`.
 fn decode(text: &str) -> Option<Vec<u8>> {
@@ -32,14 +42,15 @@ fn bcrypt_sha256(password: &str, settings: &str, salt: &str, sum: &str) -> Optio
         ),
         None => (Sha256::digest(password), settings.split_once(',')?.1),
     };
-    bcrypt::verify(STANDARD.encode(digest), &format!("$2b${rounds:0>2}${salt}{sum}")).ok()
+    let hash = is_affordable(rounds).then(|| format!("$2b${rounds:0>2}${salt}{sum}"))?;
+    bcrypt::verify(STANDARD.encode(digest), &hash).ok()
 }
 
-/// `None` for a hash that cannot be read.
+/// `None` for a hash that cannot be read, or would take many seconds.
 pub fn is_right(password: &str, hash: &str) -> Option<bool> {
     let mut derived = [0; 64];
     let sum = match hash.split('$').collect::<Vec<_>>()[..] {
-        ["", "2a" | "2b" | "2y", _, _] => {
+        ["", "2a" | "2b" | "2y", cost, _] if is_affordable(cost) => {
             // bcrypt itself cuts at 72 bytes.
             let short: String = password.chars().take(SHORT_CUT).collect();
             let matches = |text: &str| bcrypt::verify(text, hash).ok();
@@ -50,7 +61,7 @@ pub fn is_right(password: &str, hash: &str) -> Option<bool> {
             pbkdf2::pbkdf2_hmac::<Sha512>(
                 password.as_bytes(),
                 &decode(salt)?,
-                rounds.parse().ok()?,
+                rounds.parse().ok().filter(|rounds| *rounds <= PBKDF2_ROUNDS_MAX)?,
                 &mut derived,
             );
             decode(sum)?
@@ -59,13 +70,19 @@ pub fn is_right(password: &str, hash: &str) -> Option<bool> {
             let [log, r, p] = ["ln", "r", "p"].map(|name| setting(settings, name)?.parse::<u8>().ok());
             let (log, r) =
                 log.zip(r).filter(|&(log, r)| log < 32 && (128 * u64::from(r)) << log <= SCRYPT_BYTES_MAX)?;
-            let params = scrypt::Params::new(log, r.into(), p?.into(), derived.len()).ok()?;
+            let params = scrypt::Params::new(
+                log,
+                r.into(),
+                p.filter(|p| *p <= SCRYPT_PASSES_MAX)?.into(),
+                derived.len(),
+            )
+            .ok()?;
             scrypt::scrypt(password.as_bytes(), &decode(salt)?, &params, &mut derived).ok()?;
             decode(sum)?
         }
         _ => return None,
     };
-    Some(derived.get(..sum.len())?.ct_eq(&sum).into())
+    Some(derived.get(..sum.len()).filter(|_| sum.len() >= SUM_BYTES_MIN)?.ct_eq(&sum).into())
 }
 
 #[cfg(test)]
@@ -94,6 +111,16 @@ mod tests {
     #[test]
     fn a_hash_that_cannot_be_read_takes_no_password() {
         for hash in ["", "$6$x$y", "$pbkdf2-sha512$1$YQ$", "$scrypt$ln=30,r=8,p=1$YQ$YQ", "$2b$04$short"] {
+            assert_eq!(is_right("", hash), None, "{hash}");
+        }
+    }
+
+    #[test]
+    fn a_hash_that_takes_hours_or_has_a_short_sum_takes_no_password() {
+        let changes =
+            [(0, "$04$", "$31$"), (2, "r=4", "r=31"), (4, "p=1", "p=255"), (5, "$10$", "$4000000000$")];
+        let slow = changes.map(|(n, cheap, dear)| HASHES[n].replace(cheap, dear));
+        for hash in slow.iter().map(String::as_str).chain(["$pbkdf2-sha512$1$YQ$YQ"]) {
             assert_eq!(is_right("", hash), None, "{hash}");
         }
     }

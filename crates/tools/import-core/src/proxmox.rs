@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 /// Keys that say nothing about the machine, or whose effect every server has.
 const IGNORED: &str = "meta vmgenid onboot startup parent numa hotplug tablet rng serial vga balloon shares acpi kvm \
     localtime bootdisk protection keyboard digest ciuser cipassword citype cicustom ciupgrade sshkeys nameserver \
-    searchdomain ipconfig cpu";
+    searchdomain ipconfig";
+/// A disk's options that the guest does not notice, or that every volume has.
+const IGNORED_OF_DISK: &str = "file size aio backup cache discard format iothread media replicate";
 const READ: &str = "name description tags cores sockets vcpus memory bios machine ostype scsihw agent boot smbios \
     virtio scsi sata ide net efidisk tpmstate template lock";
 
@@ -138,6 +140,11 @@ impl Guest {
                     };
                     // A linked clone is written as its parent, a slash, and its own name.
                     let image = name.rsplit('/').next().unwrap_or(name).to_owned();
+                    let is_lost = |option: &&&str| {
+                        !option.is_empty() && !IGNORED_OF_DISK.split(' ').any(|word| word == **option)
+                    };
+                    let lost = all.keys().filter(is_lost);
+                    self.notes.extend(lost.map(|option| format!("Its disk {key} comes without {option}.")));
                     self.disks.push(Disk { key: key.clone(), image, storage: storage.to_owned() });
                 }
                 "net" => {
@@ -167,6 +174,7 @@ impl Guest {
                         }),
                     );
                 }
+                "cpu" => self.notes.push("Its CPU is of its new host's model.".to_owned()),
                 "efidisk" => self
                     .notes
                     .push("Its UEFI variables do not come, so it boots by EFI/BOOT/BOOTX64.EFI.".to_owned()),
@@ -293,7 +301,7 @@ mod tests {
     use super::*;
 
     const FILE: &str = "#Books\nbios: ovmf\nboot: order=ide2;scsi10;net0\ncores: 2\nmemory: current=4096\nmachine: pc-q35-8.1\n\
-        efidisk0: c:vm-1-disk-0,pre-enrolled-keys=1\nide2: none,media=cdrom\nscsi2: c:vm-1-disk-2\nostype: win11\n\
+        efidisk0: c:vm-1-disk-0,pre-enrolled-keys=1\nide2: none,media=cdrom\nscsi2: c:vm-1-disk-2,ro=1\ncpu: kvm64\nostype: win11\n\
         scsi10: c:base-9-disk-0/vm-1-disk-1,size=8G\nscsihw: virtio-scsi-single\ntpmstate0: c:vm-1-disk-3\nhostpci0: 01:00\n\
         net0: virtio=BC:24:11:00:00:01,bridge=vmbr0,tag=20\nipconfig0: ip=10.0.0.5/24,gw=10.0.0.1,ip6=auto\n\
         smbios1: uuid=0f9a2b64-1d6c-4c0e-9f0a-3d1f0c1b2a3e\n\n[before]\nmemory: 1\n";
@@ -326,7 +334,11 @@ mod tests {
             "uefi q35 optional 2.0 scsi windows"
         );
         assert_eq!(plan.ids(Kind::Flavor), ["proxmox-2-4096"]);
-        assert!(plan.findings.iter().any(|finding| finding.message.contains("hostpci0")));
+        let said: Vec<&str> = plan.findings.iter().map(|finding| finding.message.as_str()).collect();
+        for lost in ["hostpci0", "scsi2 comes without ro", "CPU"] {
+            assert!(said.iter().any(|message| message.contains(lost)), "{lost}: {said:?}");
+        }
+        assert!(!said.iter().any(|message| message.contains("scsi10")), "{said:?}");
     }
 
     #[test]

@@ -87,10 +87,10 @@ impl Target {
         Ok(items(&self.ask("GET", &path, Value::Null).await?, "images").next().cloned().unwrap_or_default())
     }
 
-    /// Sends a plan, or rehearses it, and prints what became of it.
+    /// Sends a plan, or only tries it, and prints what became of it.
     pub async fn import(&self, mut plan: Plan, is_dry: bool) -> anyhow::Result<()> {
-        let rehearsal = format!("/rehearsals/{:x}", System::random_u64());
-        let mut path = if is_dry { format!("{rehearsal}?first=true") } else { "/records".to_owned() };
+        let dry_run = format!("/dry-runs/{:x}", System::random_u64());
+        let mut path = if is_dry { format!("{dry_run}?first=true") } else { "/records".to_owned() };
         let (mut all, mut counts) = (std::mem::take(&mut plan.findings), Vec::new());
         for kind in Kind::ALL.iter().filter(|kind| !plan.of(**kind).is_empty()) {
             let (word, records, before) = (kind.as_str(), plan.of(*kind), all.len());
@@ -118,7 +118,7 @@ impl Target {
             counts.push(format!("{word:<24}{:>8}{new:>8}{refused:>8}", records.len()));
         }
         if is_dry {
-            self.ask("DELETE", &rehearsal, Value::Null).await?;
+            self.ask("DELETE", &dry_run, Value::Null).await?;
         }
         say::line(&format!(
             "{:<24}{:>8}{:>8}{:>8}",

@@ -63,3 +63,59 @@ fn an_imported_volume_stays_whole_until_the_commit() {
     assert_eq!(scene.ask("admin", "POST /import/commit {}").status, 200);
     assert_eq!(scene.ask("member", &format!("DELETE {path}")).status, 202);
 }
+
+fn with_imported_volume() -> Scene {
+    let mut scene = Scene::default();
+    let volume = json!({
+        "id": ID, "status": "available", "size": 1, "volume_type": "__DEFAULT__", "rbd": {"backend": "ceph"},
+        "os-vol-tenant-attr:tenant_id": scene.names["$project"], "bootable": "true",
+    });
+    assert_eq!(send(&mut scene, "volume", &volume)["new"], 1);
+    scene
+}
+
+#[track_caller]
+fn assert_guarded(answer: http_core::Answer) {
+    let said = String::from_utf8_lossy(&answer.body);
+    assert!(answer.status == 409 && said.contains("loligo import commit"), "{} {said}", answer.status);
+}
+
+#[test]
+fn a_new_server_does_not_rebuild_an_imported_volume() {
+    let mut scene = with_imported_volume();
+    let disk = json!({"boot_index": 0, "source_type": "volume", "uuid": ID, "destination_type": "volume"});
+    let new =
+        json!({"name": "s", "flavorRef": "$flavors", "networks": "none", "block_device_mapping_v2": [disk]});
+    let made = scene.ask("member", &format!("POST /compute/v2.1/servers {}", json!({"server": new}))).value();
+    let path = format!("/compute/v2.1/servers/{}/action", made["server"]["id"].as_str().unwrap());
+    assert_guarded(scene.ask("member", &format!(r#"POST@93 {path} {{"rebuild":{{"imageRef":"$images"}}}}"#)));
+}
+
+#[test]
+fn an_imported_volume_is_no_target_of_a_swap() {
+    let path = "/compute/v2.1/servers/$servers/os-volume_attachments/$os-volume_attachments";
+    let swap = format!("PUT {path} {}", json!({"volumeAttachment": {"volumeId": ID}}));
+    assert_guarded(with_imported_volume().ask("admin", &swap));
+}
+
+#[test]
+fn an_imported_rule_with_an_unknown_method_leaves_the_others_in_force() {
+    let mut scene = Scene::default();
+    let options = json!({"multi_factor_auth_enabled": true, "multi_factor_auth_rules": [["password", "totp"], ["mapped"]]});
+    send(&mut scene, "user", &json!({"id": "u", "name": "ann", "domain_id": "default", "options": options}));
+    assert_eq!(scene.ask("admin", r#"PATCH /identity/v3/users/u {"user":{"password":"p"}}"#).status, 200);
+    let identity = json!({"methods": ["password"], "password": {"user": {"id": "u", "password": "p"}}});
+    let answer = scene
+        .ask("nobody", &format!("POST /identity/v3/auth/tokens {}", json!({"auth": {"identity": identity}})));
+    assert!(answer.status == 401 && answer.value()["receipt"].is_object());
+}
+
+#[test]
+fn a_port_comes_without_a_name_that_is_refused() {
+    let mut scene = Scene::default();
+    let network = scene.names["$networks"].clone();
+    let port =
+        json!({"id": ID, "network_id": network, "mac_address": "fa:16:3e:12:34:56", "dns_name": "a b"});
+    assert_eq!(send(&mut scene, "port", &port)["new"], 1);
+    assert_eq!(scene.state().network.ports.get(ID).unwrap().dns_name, "");
+}

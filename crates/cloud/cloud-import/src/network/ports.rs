@@ -12,10 +12,7 @@ use http_core::Fault;
 use ipnet::IpNet;
 
 fn mac(r: Record<'_>) -> Result<String, Fault> {
-    r.word("mac_address", |text| {
-        let is_byte = |part: &str| part.len() == 2 && part.bytes().all(|b| b.is_ascii_hexdigit());
-        (text.len() == 17 && text.split(':').all(is_byte)).then(|| text.to_ascii_lowercase())
-    })
+    checks::mac("mac_address", r.str("mac_address"))
 }
 
 fn owner(stocks: &str) -> &str {

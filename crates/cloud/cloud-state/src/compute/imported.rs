@@ -32,7 +32,6 @@ impl Row for Imported {
     }
     fn index(&self, entries: &mut Entries<Imported>) {
         entries.add(ImportedBy::Kind(&self.kind));
-        entries.extend(self.is_waiting.then_some(ImportedBy::Waiting));
     }
 }
 
@@ -40,6 +39,5 @@ impl Row for Imported {
 #[derive(Hash)]
 pub enum ImportedBy<'a> {
     Kind(&'a str),
-    Waiting,
 }
 impl IndexKey<Imported> for ImportedBy<'_> {}
