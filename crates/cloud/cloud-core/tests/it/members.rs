@@ -196,3 +196,19 @@ fn a_cloud_gets_its_incarnation_when_it_is_finalized() {
     run(&mut w, 0, &Command::Finalize).unwrap();
     assert_eq!(incarnation(&w), Some(first));
 }
+
+#[test]
+fn a_new_password_of_a_restore_needs_no_second_factor() {
+    World::on(1, Options::default(), |keys| {
+        let (keys, vault) = (&mut keys.clone(), cloud_state::vault::Vault::new(&[1; 32]));
+        let (mut state, mut batch) =
+            (cloud_state::State::take(&vault, &mut keys.clone()), replica::Batch::default());
+        let mut admin = state.identity.users.iter().find(|user| user.name == "admin").unwrap().clone();
+        admin.options.insert("multi_factor_auth_enabled".into(), json!(true));
+        state.identity.users.put(admin.clone());
+        state.stage(&vault, &mut batch);
+        keys.extend(batch.changes.into_iter().filter_map(|(key, value)| Some((key, value?))));
+        let state = cloud_core::members::reset_admin(&[1; 32], keys, "hash".into()).unwrap();
+        assert!(state.identity.users.get(&admin.id).unwrap().options.is_empty());
+    });
+}

@@ -178,3 +178,14 @@ fn a_host_learns_of_nothing_that_it_does_not_carry() {
     }
     assert_eq!(network::plan(&state, "h3"), hostnet_core::Plan::default());
 }
+
+#[test]
+fn a_routers_routes_are_bounded_over_all_requests() {
+    let mut scene = cloud_core::fuzz::Scene::default();
+    let mut add = |batch: u32| {
+        let route = |n: u32| json!({"destination": format!("172.16.{}.{}/32", batch * 4 + n / 250, n % 250), "nexthop": "10.1.0.99"});
+        let body = json!({"router": {"routes": Vec::from_iter((0..1000).map(route))}});
+        scene.ask("member", &format!("PUT /network/v2.0/routers/$routers/add_extraroutes {body}")).status
+    };
+    assert_eq!([0, 1, 2, 3, 4, 5].map(&mut add), [200, 200, 200, 200, 200, 400]);
+}

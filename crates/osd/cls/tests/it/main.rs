@@ -5,3 +5,4 @@ mod fuzz;
 mod golden;
 mod golden_osd;
 mod methods;
+mod s3;
