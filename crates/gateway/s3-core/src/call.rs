@@ -5,7 +5,6 @@ use crate::checksum::{Algorithm, Digester};
 use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Error, Result};
-use crate::ops::tags;
 use crate::payload::Payload;
 use crate::policy::{Budget, Policy, Question};
 use crate::request::{Head, parse_query};
@@ -17,6 +16,8 @@ use std::rc::Rc;
 
 /// The largest is the deletion of a thousand long keys.
 const DOCUMENT_BYTES_MAX: usize = 2 << 20;
+/// Of anything.
+pub const TAGS_MAX: usize = 50;
 pub const ENFORCED: &str = "BucketOwnerEnforced";
 
 /// Who has sent a request.
@@ -82,6 +83,10 @@ pub struct Call {
     /// The version that the operation is about, if it needs one.
     pub object: Option<Object>,
     pub budget: Budget,
+}
+
+pub fn parse_tag(tag: &Element) -> Result<(String, String)> {
+    Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()))
 }
 
 pub fn parse_version(text: Option<&str>) -> Result<Option<VersionId>> {
@@ -167,7 +172,7 @@ impl Call {
             return parse_query(self.head.header("x-amz-tagging").unwrap_or_default());
         }
         // One more than fits is enough to refuse them.
-        self.document.need("TagSet")?.all("Tag").take(tags::OF_BUCKET_MAX + 1).map(tags::parse).collect()
+        self.document.need("TagSet")?.all("Tag").take(TAGS_MAX + 1).map(parse_tag).collect()
     }
 
     fn condition_values(&self, subject: Subject<'_>, key: &str) -> Vec<String> {

@@ -240,7 +240,7 @@ impl Gateway {
         }
         if level == Level::Object {
             check_key(&call.key)?;
-            // A signed URL has its headers in the query. They are known only now, and may name a copy's source.
+            // A signed URL has its headers in the query. Only now may they name a copy's source.
             if call.head.parameters.iter().any(|(name, _)| name.eq_ignore_ascii_case(COPY_SOURCE)) {
                 operation = Operation::find(&call.head, level, operation.is_swift())?;
                 trace.operation = operation.name;

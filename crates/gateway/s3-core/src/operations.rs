@@ -168,14 +168,6 @@ impl Operation {
         self.name.contains("Copy")
     }
 
-    /// What it is called in policies, unless its handler knows that.
-    pub(crate) fn action(&self) -> Option<&'static str> {
-        match self.needs {
-            Needs::User(action) | Needs::Name(action, _) | Needs::Version(action, _) => Some(action),
-            Needs::Nothing | Needs::Handler => None,
-        }
-    }
-
     pub(crate) fn find(head: &Head, level: Level, is_swift: bool) -> Result<&'static Operation> {
         let is_copy = head.method == "PUT"
             && level == Level::Object
@@ -206,6 +198,21 @@ impl Operation {
             None => all
                 .find(|op| op.selector.is_empty())
                 .ok_or_else(|| Error::not_implemented(&format!("{} at this path", head.method))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_can_name_each_action() {
+        for operation in OPERATIONS {
+            if let Needs::User(action) | Needs::Name(action, _) | Needs::Version(action, _) = operation.needs
+            {
+                assert!(crate::policy::ACTIONS.split(' ').any(|known| known == action), "{action}");
+            }
         }
     }
 }

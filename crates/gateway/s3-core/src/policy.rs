@@ -2,7 +2,6 @@
 
 use crate::clock;
 use crate::error::{Error, Result};
-use crate::operations::{OPERATIONS, Operation};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use s3_store::records::{User, tenant_of};
@@ -18,8 +17,18 @@ const KEYS: &str = "aws:sourceip aws:securetransport aws:referer aws:useragent a
 const KEY_PREFIXES: [&str; 3] = ["s3:x-amz-", "s3:existingobjecttag/", "s3:requestobjecttag/"];
 const VARIABLES: [&str; 2] = ["${aws:username}", "${aws:userid}"];
 
-/// Of the actions that no row of the operations names.
-const OTHER_ACTIONS: &str = "DeleteObject BypassGovernanceRetention ListAllMyBuckets GetObjectAttributes";
+/// Those about objects may also have `ObjectVersion` in place of `Object`.
+pub const ACTIONS: &str = "\
+    AbortMultipartUpload BypassGovernanceRetention CreateBucket DeleteBucket DeleteBucketPolicy DeleteObject \
+    DeleteObjectTagging GetBucketAcl GetBucketCORS GetBucketLocation GetBucketObjectLockConfiguration \
+    GetBucketOwnershipControls GetBucketPolicy GetBucketPolicyStatus GetBucketPublicAccessBlock \
+    GetBucketTagging GetBucketVersioning GetEncryptionConfiguration GetLifecycleConfiguration GetObject \
+    GetObjectAcl GetObjectAttributes GetObjectLegalHold GetObjectRetention GetObjectTagging GetUsage \
+    ListAllMyBuckets ListBucket ListBucketMultipartUploads ListBucketVersions ListMultipartUploadParts \
+    PutAccountMetadata PutBucketAcl PutBucketCORS PutBucketObjectLockConfiguration \
+    PutBucketOwnershipControls PutBucketPolicy PutBucketPublicAccessBlock PutBucketTagging \
+    PutBucketVersioning PutEncryptionConfiguration PutLifecycleConfiguration PutObject PutObjectAcl \
+    PutObjectLegalHold PutObjectRetention PutObjectTagging";
 /// Words in S3's actions for what is absent here. A policy may name them, since nobody can do them.
 const ABSENT: &str = "accelerate accessgrant accesspoint account analytics inventory job logging metadata metrics \
     notification objectowner replicat requestpayment restore session storagelens tiering torrent website";
@@ -361,8 +370,8 @@ impl Policy {
 
     /// Refuses a new policy with an action that S3 lacks, or a resource outside its bucket.
     pub fn check_names(&self, bucket: &str) -> Result<()> {
-        let plain = OPERATIONS.iter().filter_map(Operation::action).chain(OTHER_ACTIONS.split(' '));
-        let known: Vec<String> = plain
+        let known: Vec<String> = ACTIONS
+            .split(' ')
             .flat_map(|action| [action.to_owned(), action.replacen("Object", "ObjectVersion", 1)])
             .map(|action| action.to_ascii_lowercase())
             .collect();

@@ -48,8 +48,8 @@ pub fn receiver(tag: &str, plan: &Plan) -> String {
     )
 }
 
-/// A chain for the table of [`crate::rules`]: no guest, router or balancer sends VXLAN to a host. It sees packets
-/// after a router's NAT. Tenants' own tunnels to other addresses pass.
+/// A chain for the table of [`crate::rules`]: no guest, router or balancer sends VXLAN to a host. It sees
+/// packets after NAT. Tenants' own tunnels to other addresses pass.
 pub fn senders(table: &mut Table, plan: &Plan) {
     let physical = plan.networks.iter().filter(|n| matches!(n.wire, Wire::Bridge(_) | Wire::Vlan(..)));
     let physical: BTreeSet<&String> = physical.map(|n| &n.id).collect();

@@ -1,7 +1,7 @@
 //! Making, listing and deleting buckets.
 
 use crate::acl;
-use crate::call::{Call, ENFORCED};
+use crate::call::{Call, ENFORCED, parse_tag};
 use crate::clock;
 use crate::error::{Error, Result};
 use crate::ops::settings;
@@ -68,12 +68,8 @@ pub async fn create(call: &mut Call) -> Result<Response> {
             format!("A region has at most {REGION_BYTES_MAX} bytes."),
         ));
     }
-    let tags = call
-        .document
-        .all("Tags")
-        .flat_map(|tags| tags.all("Tag"))
-        .map(super::tags::parse)
-        .collect::<Result<_>>()?;
+    let tags =
+        call.document.all("Tags").flat_map(|tags| tags.all("Tag")).map(parse_tag).collect::<Result<_>>()?;
     let has_lock = call
         .head
         .header("x-amz-bucket-object-lock-enabled")

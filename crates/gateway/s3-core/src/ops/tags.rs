@@ -1,20 +1,16 @@
 //! Tags of buckets and objects.
 
-use crate::call::{Call, Right};
+use crate::call::{Call, Right, TAGS_MAX};
 use crate::error::{Error, Result};
 use crate::ops::settings::{set, unset, update_object, with_version};
 use crate::response::Response;
-use crate::xml::{Element, Xml};
+use crate::xml::Xml;
 use s3_store::Attributes;
 
-pub const OF_BUCKET_MAX: usize = 50;
+pub const OF_BUCKET_MAX: usize = TAGS_MAX;
 pub const OF_OBJECT_MAX: usize = 10;
 
 type Tags = Vec<(String, String)>;
-
-pub fn parse(tag: &Element) -> Result<(String, String)> {
-    Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()))
-}
 
 /// Sorted by key.
 pub fn checked(mut tags: Tags, max: usize) -> Result<Tags> {
