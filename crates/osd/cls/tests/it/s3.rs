@@ -5,7 +5,7 @@ use cls::s3::{END, LAYOUT, Layout, Read, Scan, encode};
 
 #[test]
 fn a_read_has_few_scans() {
-    let layout = encode(&Layout { high: END.into(), ..Layout::default() });
+    let layout = encode(&Layout { high: END, ..Layout::default() });
     let content = Content { xattrs: [(LAYOUT.into(), layout)].into(), ..Content::default() };
     let mut shard = MemObject { content: Some(content), ..MemObject::default() };
     let read = |count| encode(&Read { scans: vec![Scan::default(); count], ..Read::default() });
