@@ -15,7 +15,7 @@ pub enum Tier {
     Short,
     /// The shipped build, stock daemons, power cuts, many seeds, and the long forms.
     Long,
-    /// What else a release needs: the benchmarks, on a quiet machine, and the advisories, from the internet.
+    /// What else a release needs: benchmarks, the soak, more seeds, and the advisories, from the internet.
     Gate,
 }
 
@@ -448,11 +448,19 @@ fn gate() -> anyhow::Result<Vec<Job>> {
     let mut advisories =
         Job::new("advisories", "", "xtask check --advisories", 300, 1.0).reading("Cargo.lock");
     advisories.verdict_lifetime = Some(Duration::from_secs(7 * 24 * 3600));
+    // With the long tier's, these make 2,000 seeds.
+    let more_seeds = |name, flags: &str, seconds| {
+        seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}--start 501 --seeds 1500"), seconds)
+            .built()
+    };
     Ok(vec![
         packages(),
+        build_dev(),
         build_dist(),
         build("build-baseline", &format!("xtask build --released {} --dist", last.number), 700),
         advisories,
+        more_seeds("sim", "", 1500),
+        more_seeds("sim-erasure", "--erasure ", 2700),
         bench("last-release", "osd", &beside_last, 1200).after(&["build-baseline"]),
         bench("stock", "osd", "--parts clusters,libraries,cold", 1500),
         bench("hard-disk", "osd", "--parts hdd,hdd-ssd", 2200),
