@@ -213,7 +213,7 @@ def a_change_leaves_the_rest_of_the_tables_alone():
     """Each reload would give the rules new handles."""
 
     def handles():
-        return sh("h1", "nft -a list chain bridge labh1-flows recall; nft -a list table bridge labh1 | head -n 1")
+        return sh("h1", "nft -a list chain bridge labh1-flows recall-forward; nft -a list table bridge labh1 | head -n 1")
 
     before, port = handles(), new_port("changing", private)
     lab.bind(port, "h1")

@@ -72,6 +72,8 @@ const IS_OTHER: &str = "meta l4proto != tcp meta l4proto != udp";
 const NO_PORT: &str = " & 0";
 /// Each kind of protocol, with its mask of ports.
 const PROTOCOLS: [(&str, &str); 3] = [(IS_TCP, ""), (IS_UDP, ""), (IS_OTHER, NO_PORT)];
+/// The same for a look-up. Only TCP and UDP have entries with ports, so one rule finds both.
+const LOOKUPS: [(&str, &str); 2] = [("", ""), (IS_OTHER, NO_PORT)];
 const IS_CLOSING: &str = "tcp flags & (fin | rst) != 0";
 
 impl Family {
@@ -126,7 +128,7 @@ fn overflow(tap: &str) -> String {
 fn recall(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<String> {
     let found = format!("{} return", marks::set(side.reply));
     let Sets { opening, known, .. } = Sets::new(opposite(side), version, tap);
-    let known = PROTOCOLS.map(|(protocol, mask)| format!("{protocol} {} @{known}", reply_key(ip, mask)));
+    let known = LOOKUPS.map(|(protocol, mask)| format!("{protocol} {} @{known}", reply_key(ip, mask)));
     let all = known.into_iter().chain([format!("{} @{opening}", reply_key(ip, ""))]);
     all.map(|is_reply| format!("ether type {ip} {is_reply} {found}")).collect()
 }
@@ -140,9 +142,8 @@ fn remember(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<St
     ];
     let overflow = overflow(tap);
     if side == FROM {
-        rules.extend(
-            PROTOCOLS.map(|(p, mask)| format!("{p} meta l4proto . th sport{mask} @{overflow} return")),
-        );
+        rules
+            .extend(LOOKUPS.map(|(p, mask)| format!("{p} meta l4proto . th sport{mask} @{overflow} return")));
     }
     let (sets, key, portless) = (Sets::new(side, version, tap), key(ip, ""), key(ip, NO_PORT));
     let Sets { opening, known, closing } = &sets;
@@ -216,16 +217,18 @@ pub fn tracking(family: Family, tag: &str, plan: &Plan) -> Table {
         format!("{is_error} {reply}"),
         format!("{is_request} return"),
     ];
-    for (step, priority, mut rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
-        for Side { name, device, .. } in [FROM, TO] {
+    let others = [format!("meta protocol != {ip} return"), format!("{} return", marks::none(ANY_GUEST))];
+    for (step, priority, rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
+        for Side { name, .. } in [FROM, TO] {
             let jumps = taps.iter().map(|tap| (tap.clone(), format!("{step}-{name}-{tap}")));
             table.set(format!("{step}-{name}"), Set::jumps(jumps));
-            rules.push(format!("{device} vmap @{step}-{name}"));
         }
-        table.chain(step, rules);
+        // With each new port, Linux validates all that each hook can reach. So none has a side too many.
         for at in HOOKS {
-            let jump = format!("meta protocol {ip} {} jump {step}", marks::any(ANY_GUEST));
-            table.chain(format!("{step}-{at}"), [hook(at, priority), jump]);
+            let ports =
+                marks::sides(at).map(|Side { name, device, .. }| format!("{device} vmap @{step}-{name}"));
+            let lines = [hook(at, priority)].into_iter().chain(others.clone()).chain(rules.clone());
+            table.chain(format!("{step}-{at}"), lines.chain(ports));
         }
     }
     table
