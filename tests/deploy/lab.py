@@ -120,7 +120,14 @@ def enter(downloads, has_compute_hosts, suites=()):
 class Disk:
     """A loop device. The kernel frees it when the lab has ended, however that happens."""
 
+    # A story sets it before it adds hosts. Each disk then lies in a file system of its own, `folder`, which can freeze.
+    can_hang = False
+
     def __init__(self, file, size):
+        if self.can_hang and file.name in DISKS:
+            self.folder = f"{file}.d"
+            sh(f"truncate -s 5G {file}; mkfs.xfs -q {file}; mkdir {self.folder}; mount -o loop {file} {self.folder}")
+            file = f"{self.folder}/disk"
         self.node = sh(f"truncate -s {size} {file}; losetup -fP --show {file}")
         self.held, self.name = open(self.node), Path(self.node).name
         sh(f"losetup -d {self.node}")

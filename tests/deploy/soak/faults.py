@@ -2,7 +2,7 @@
 
 from contextlib import contextmanager
 
-from lab import boot, until
+from lab import boot, sh, until
 from stories.migration import start_flusher
 
 UNITS = "systemctl list-units --plain --no-legend --state=running --type=service 'ceph-*' 'loligo*' | cut -d' ' -f1"
@@ -11,7 +11,9 @@ UNITS = "systemctl list-units --plain --no-legend --state=running --type=service
 def any_osd(site, dice):
     host = dice.choice(site.storage)
     number = dice.choice(sorted(unit for unit in host(UNITS).split() if "osd@" in unit)).split("@")[1].split(".")[0]
-    return host, number, f"/var/lib/ceph/osd/ceph-{number}"
+    partition = host(f"findmnt -no SOURCE /var/lib/ceph/osd/ceph-{number}")
+    [disk] = [name for name, disk in host.disks.items() if partition.startswith(f"{disk.node}p")]
+    return host, number, disk
 
 
 @contextmanager
@@ -28,33 +30,33 @@ def daemons_are_killed(site, dice):
 
 @contextmanager
 def a_disk_hangs(site, dice):
-    host, number, folder = any_osd(site, dice)
-    host(f"fsfreeze --freeze {folder}")
+    host, number, disk = any_osd(site, dice)
+    sh(f"fsfreeze --freeze {host.disks[disk].folder}")
     try:
         assert not site.admin.holds(f"timeout 3 ceph tell osd.{number} bench 4096 4096"), "the OSD still writes"
         yield f"osd.{number}"
     finally:
-        host(f"fsfreeze --unfreeze {folder}")
+        sh(f"fsfreeze --unfreeze {host.disks[disk].folder}")
 
 
 @contextmanager
 def disks_fill(site, dice):
     """The lab's disks are in memory, so their limit is lowered to a little above what they hold."""
     fullest = max(osd["utilization"] for osd in site.admin.ceph("osd df")["nodes"])
-    site.admin(f"ceph osd set-full-ratio {fullest / 100 + 0.01:.3f}")
-    site.admin("systemd-run --unit ballast --collect loligo rados -p disks bench 600 write -b 1M -t 2 --no-cleanup")
+    # A ratio below a lesser one would be raised to that.
+    site.admin(f"for limit in nearfull backfillfull full; do ceph osd set-$limit-ratio {fullest / 100 + 0.01:.3f}; done")
+    site.admin("systemd-run --unit ballast --collect loligo rados -p disks bench 600 write -b 1M -t 1 --max-objects 400 --no-cleanup")
     until("an OSD is full", lambda: "OSD_FULL" in site.admin.ceph("health")["checks"])
-    site.admin("systemctl stop ballast")
+    site.admin.answer("systemctl stop ballast")
     yield f"at {fullest + 1:.0f} %"
-    site.admin("ceph osd set-full-ratio 0.95")
+    site.admin("ceph osd set-full-ratio 0.95; ceph osd set-backfillfull-ratio 0.9; ceph osd set-nearfull-ratio 0.85")
     site.admin("loligo rados -p disks ls | grep ^benchmark_data | xargs loligo rados -p disks rm")
 
 
 @contextmanager
 def a_disk_is_replaced(site, dice):
     """The old disk is wiped, and is its host's next spare."""
-    host, number, folder = any_osd(site, dice)
-    [old] = [name for name, disk in host.disks.items() if host(f"findmnt -no SOURCE {folder}").startswith(f"{disk.node}p")]
+    host, number, old = any_osd(site, dice)
     host.kill(f"ceph-osd@{number}")
     yield f"osd.{number}"
     site.admin(f"ceph-deploy --yes osd replace {number} {host.name}:{site.spares[host.name]}")

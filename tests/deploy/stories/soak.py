@@ -11,7 +11,7 @@ import shutil
 import time
 
 from cloudlab import STORAGE_HOSTS, Cloud
-from lab import WORK, until, write
+from lab import WORK, Disk, until, write
 from soak import faults, loads
 from soak.growth import Growth
 from storagelab import healthy
@@ -48,6 +48,7 @@ class Site(Cloud):
 
     def __init__(self, lab, files):
         self.files, self.spares = files, dict.fromkeys(STORAGE_HOSTS, "sdd")
+        Disk.can_hang = True
         super().__init__(lab)
         self.storage, self.folder = [self.hosts[name] for name in STORAGE_HOSTS], WORK / "client"
         self.admin(POOLS)
