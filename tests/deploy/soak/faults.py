@@ -45,7 +45,8 @@ def disks_fill(site, dice):
     fullest = max(osd["utilization"] for osd in site.admin.ceph("osd df")["nodes"])
     # A ratio below a lesser one would be raised to that.
     site.admin(f"for limit in nearfull backfillfull full; do ceph osd set-$limit-ratio {fullest / 100 + 0.01:.3f}; done")
-    site.admin("systemd-run --unit ballast --collect loligo rados -p disks bench 600 write -b 1M -t 1 --max-objects 400 --no-cleanup")
+    write = "loligo rados -p disks bench 600 write -b 1M -t 1 --max-objects 400 --no-cleanup"
+    site.admin(f"systemd-run --unit ballast --collect {write}")
     until("an OSD is full", lambda: "OSD_FULL" in site.admin.ceph("health")["checks"])
     site.admin.answer("systemctl stop ballast")
     yield f"at {fullest + 1:.0f} %"
