@@ -146,9 +146,15 @@ pub fn form(data: &[u8]) {
         assert!(form.given("text").is_some() && form.number("number").is_some_and(|n| n >= 1), "{form:?}");
     }
 
+    let taken = |query, body| post(query, body, &signed).1.expect("a form with its token is refused");
+    let fields = |form: &Form| ["text", "area", "number", "password"].map(|name| form.all(name).to_vec());
+    assert_eq!(fields(&form), fields(&taken("", body).form), "the query fills a field");
+
+    let parts = [taken(query, "").values, taken("", body).values];
     let encoded = |change: fn(&str, &str) -> String| {
-        let pairs = values.iter().map(|(name, value)| format!("{name}={}", escape(&change(name, value))));
-        post("", &Vec::from_iter(pairs).join("&"), &signed)
+        let pair = |(name, value): &(&str, String)| format!("{name}={}", escape(&change(name, value)));
+        let [query, body] = parts.each_ref().map(|part| Vec::from_iter(part.iter().map(pair)).join("&"));
+        post(&query, &body, &signed)
     };
     // The values survive their encoding, and the page does not depend on the password.
     let (_, again) = encoded(|_, value| value.to_owned());
