@@ -3,7 +3,8 @@
 use super::verdict::Bound;
 use crate::git;
 
-const FILE: &str = "tests/bench/floors.txt";
+/// Where they stand.
+pub const FILE: &str = "tests/bench/floors.txt";
 const TEXT: &str = include_str!("../../../tests/bench/floors.txt");
 
 fn parse(text: &str) -> impl Iterator<Item = (&str, Bound)> {
@@ -32,6 +33,12 @@ fn lowered<'a>(old: &'a str, new: &str) -> Vec<&'a str> {
         _ => false,
     };
     parse(old).filter(|(name, was)| !is_kept(name, *was)).map(|(name, _)| name).collect()
+}
+
+/// Whether a benchmark that has met the floors of that commit could miss today's.
+pub fn are_stricter_than_at(revision: &str) -> bool {
+    let old = git::output(&["show", &format!("{revision}:{FILE}")]).unwrap_or_default();
+    !lowered(TEXT, &old).is_empty()
 }
 
 /// What is wrong with a commit, by the floors before and after it, its body, and its files.

@@ -3,6 +3,7 @@
 //! A wrong choice may cost time, but must never leave a job out. So a path that no rule knows touches
 //! everything.
 
+use crate::bench::floors;
 use crate::workspace::{self, Package};
 use crate::{git, util};
 use std::collections::BTreeSet;
@@ -22,8 +23,29 @@ const LINTED_ONLY: [&str; 6] = [
     crate::releases::SAVED_VERDICTS,
 ];
 
-/// The rows of the scripts decide when a job runs, never whether it passes.
-const SCRIPT_ROWS: &str = "xtask/src/test/scripts.rs";
+/// Parts of `xtask/src` that a job runs only if it names them as an input.
+const NAMED_SOURCES: [&str; 9] = [
+    "bench",
+    "check",
+    "scale",
+    "scale.rs",
+    "sim.rs",
+    "torture.rs",
+    "test/jobs/gate.rs",
+    "test/jobs/long.rs",
+    "test/jobs/short.rs",
+];
+
+/// Parts of `xtask/src` that decide when a job runs, never whether it passes.
+const BOOKKEEPING: [&str; 7] = [
+    "release.rs",
+    "test/changes.rs",
+    "test/report.rs",
+    "test/schedule.rs",
+    "test/scripts.rs",
+    "test/selection.rs",
+    "test/verdicts.rs",
+];
 
 /// Folders of `tests` whose jobs name them, or a file in them, as an input.
 const TASK_FOLDERS: [&str; 3] = ["tests/bench", "tests/deploy", "tests/torture"];
@@ -35,7 +57,7 @@ pub enum Input {
     Subject(&'static str),
     /// The crates at this path with their tests, and all that they depend on: for jobs that cargo builds.
     Crates(String),
-    /// A file or folder of `tests`, and the files that its scripts name.
+    /// A file or folder, and the files that its scripts name.
     Files(String),
     /// Any file at all.
     Tree,
@@ -84,9 +106,10 @@ struct Script {
 
 impl Script {
     fn imports(&self, module: &str) -> bool {
-        let names_it =
-            |line: &str| line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|w| w == module);
-        self.code.lines().any(|line| line.contains("import ") && names_it(line))
+        // Scripts of the shell have Python between quotes.
+        let statements = self.code.split(['\n', ';', '"', '\'']).map(str::trim_start);
+        let mut imports = statements.filter(|s| s.starts_with("import ") || s.starts_with("from "));
+        imports.any(|s| s.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == module))
     }
 
     /// Whether it may read a file. A name that several files have, as `lib.sh`, needs a folder before it,
@@ -140,7 +163,9 @@ impl Dependencies {
 
     /// What differs between a commit and the work tree.
     pub fn since(&self, revision: &str) -> anyhow::Result<Changes> {
-        Ok(self.of(&git::changed_since(revision)?))
+        let mut paths = git::changed_since(revision)?;
+        paths.retain(|path| path != floors::FILE || floors::are_stricter_than_at(revision));
+        Ok(self.of(&paths))
     }
 
     /// A file, the scripts that name it, and those that name them.
@@ -184,7 +209,9 @@ impl Dependencies {
     fn add(&self, path: &str, changes: &mut Changes) -> bool {
         let readers = self.reads.iter().filter(|(_, read)| Path::new(path).ends_with(read));
         changes.crates.extend(readers.map(|(folder, _)| folder.clone()));
-        if path == SCRIPT_ROWS {
+        if NAMED_SOURCES.iter().chain(&BOOKKEEPING).any(|part| is_within(path, &format!("xtask/src/{part}")))
+        {
+            changes.files.insert(path.to_owned());
             changes.crates.insert("xtask".to_owned());
             return true;
         }
@@ -226,11 +253,11 @@ mod tests {
 
     static DEPENDENCIES: LazyLock<Dependencies> = LazyLock::new(|| Dependencies::read().unwrap());
 
-    /// Checks which jobs of the short and the long tier one file touches.
+    /// Checks which jobs one file touches. Of two with one name, that of the earlier tier counts.
     #[track_caller]
     fn check(path: &str, touched: &[&str], untouched: &[&str]) {
         let changes = DEPENDENCIES.of(&[path.to_owned()]);
-        let all: Vec<_> = [Tier::Short, Tier::Long].into_iter().flat_map(|t| jobs::of(t).unwrap()).collect();
+        let all: Vec<_> = Tier::ALL.into_iter().flat_map(|t| jobs::of(t).unwrap()).collect();
         for (names, expected) in [(touched, true), (untouched, false)] {
             for name in names {
                 let job = all.iter().find(|job| job.name == *name).expect(name);
@@ -262,6 +289,18 @@ mod tests {
         check("tests/clients/o_http.py", &["o_servers", "mixed/saved_stores"], &["r_rados"]);
         check("tests/deploy/stories/iscsi.py", &["deploy/iscsi"], &["deploy/guests"]);
         check("tests/deploy/cloudlab.py", &["deploy/iscsi", "deploy/guests"], &["r_rados"]);
+        check("tests/deploy/soak/faults.py", &["soak", "deploy/soak"], &["deploy/guests"]);
+        // `json.load` in tests/clients/lib.sh is no use of it.
+        check("tests/deploy/load.py", &["deploy/released_cloud"], &["r_rados"]);
+    }
+
+    #[test]
+    fn a_task_touches_the_jobs_that_run_it() {
+        check("xtask/src/bench/s3.rs", &["bench/s3", "unit/xtask", "clippy"], &["bench/fs", "r_rados"]);
+        check("tests/bench/load.sh", &["bench/stock", "bench/last-release"], &["r_rados"]);
+        check("xtask/src/bench/cloud.rs", &["bench/cloud", "scale-cloud"], &["bench/stock"]);
+        check("xtask/src/check/manual.rs", &["lint", "clippy"], &["advisories", "sim"]);
+        check("xtask/src/test/jobs/long.rs", &["deploy/power", "m_mixed"], &["r_rados", "soak"]);
     }
 
     #[test]

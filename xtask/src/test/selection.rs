@@ -44,7 +44,7 @@ pub fn narrow(job: &mut Job, changes: &Changes, packages: &[Package]) -> bool {
     let folder = match (job.name.as_str(), &job.inputs[..]) {
         _ if changes.everything.is_some() => return false,
         ("clippy" | "build-tests", _) => "",
-        (name, [Input::Crates(folder)]) if name.starts_with("unit/") => folder,
+        (name, [Input::Crates(folder), ..]) if name.starts_with("unit/") => folder,
         _ => return false,
     };
     let is_wanted =

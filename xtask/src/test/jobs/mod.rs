@@ -1,11 +1,15 @@
-//! The jobs of each tier, what each needs of the machine, and what its result depends on.
+//! What a job is, what it needs of the machine, and what its result depends on.
+
+mod gate;
+mod long;
+mod short;
 
 use super::changes::Input;
 use super::schedule::Needs;
 use super::scripts::{Row, Runs, SCRIPTS, STORIES};
 use crate::clients::Script;
-use crate::{releases, util, workspace};
-use anyhow::{Context, ensure};
+use crate::{util, workspace};
+use anyhow::ensure;
 use std::time::Duration;
 
 /// Which tests.
@@ -26,6 +30,11 @@ impl Tier {
     /// Its name in flags and verdicts.
     pub fn name(self) -> &'static str {
         ["short", "long", "gate"][self as usize]
+    }
+
+    /// The file that has its jobs' commands.
+    fn source(self) -> String {
+        format!("xtask/src/test/jobs/{}.rs", self.name())
     }
 }
 
@@ -56,26 +65,6 @@ const CLUSTER: &str =
     "consensus mon osd client tools/loligo tools/up tools/ceph-cli tools/rados-cli tools/rbd-cli";
 /// All others of the program.
 const PROGRAM: &str = "cloud host fs gateway web ops tools";
-
-/// Folders of `crates`, or crates outside it, with the seconds and cores of their unit tests.
-const UNIT: &[(&str, u32, f64)] = &[
-    ("base", 25, 1.0),
-    ("wire", 15, 1.0),
-    ("consensus", 60, 1.0),
-    ("mon", 40, 1.0),
-    ("osd", 130, 1.0),
-    ("client", 25, 1.0),
-    ("fs", 5, 1.0),
-    ("cloud", 30, 1.0),
-    ("gateway", 5, 1.0),
-    ("web", 2, 1.0),
-    ("ops", 10, 1.0),
-    ("host", 20, 1.0),
-    ("tools", 2, 1.0),
-    ("testing", 20, 1.0),
-    ("fuzz", 15, 1.0),
-    ("xtask", 10, 1.0),
-];
 
 impl Job {
     fn new(name: &str, subject: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
@@ -277,17 +266,6 @@ fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> anyhow::Res
     Ok(if jobs.is_empty() { vec![job(name)] } else { jobs })
 }
 
-fn story(&(name, seconds): &(&str, u32)) -> Job {
-    let file = format!("tests/deploy/stories/{name}.py");
-    let mut job = Job::new(&format!("deploy/{name}"), "tools", &format!("xtask deploy {name}"), seconds, 0.7);
-    let text = std::fs::read_to_string(util::root().join(&file)).unwrap_or_default();
-    job = job.sharing(!text.lines().any(|line| line == "# runs-alone"));
-    if text.contains("RELEASED") {
-        job = job.after(&["build-released"]);
-    }
-    job.running(PROGRAM).reading("tests/deploy/run.py").reading(&file).shipped().in_lab()
-}
-
 fn build(name: &str, line: &str, seconds: u32) -> Job {
     Job::new(name, "", line, seconds, 0.0).compiles().background()
 }
@@ -310,176 +288,19 @@ fn build_dist() -> Job {
 
 /// A simulation, or tests with many seeds, of the crates at a path below `crates`.
 fn seeds(name: &str, subject: &'static str, folder: &str, line: &str, seconds: u32) -> Job {
-    Job::new(name, subject, line, seconds, 1.0).background().of_crates(&format!("crates/{folder}"))
+    Job::new(name, subject, line, seconds, 1.0)
+        .background()
+        .of_crates(&format!("crates/{folder}"))
+        .reading("xtask/src/sim.rs")
 }
 
 fn torture(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
     let subject = subjects.split(' ').next().unwrap_or_default();
-    Job::new(name, subject, line, seconds, cores).running(subjects).reading("tests/torture").isolated()
-}
-
-fn scale(name: &str, subjects: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-    let subject = subjects.split(' ').next().unwrap_or_default();
     Job::new(name, subject, line, seconds, cores)
         .running(subjects)
-        .of_crates("crates/testing/crowd")
-        .built()
+        .reading("tests/torture")
+        .reading("xtask/src/torture.rs")
         .isolated()
-}
-
-fn short() -> anyhow::Result<Vec<Job>> {
-    let mut jobs = vec![
-        packages(),
-        build_dev(),
-        Job::new("lint", "", "xtask check --no-clippy", 15, 0.8).after(&["packages"]).of_tree(),
-        build("clippy", "xtask check --clippy", 120).after(&["build"]).of_crates(""),
-        // The unit tests follow it, and would wait for the lock that clippy holds.
-        build("build-tests", "cargo test --workspace --locked --tests --no-run", 150)
-            .after(&["build"])
-            .behind("clippy"),
-        Job::new("demo", "cloud", "xtask demo", 70, 0.7).running("cloud host").built().with_guests(),
-        seeds("sim", "osd", "testing/sim", "xtask sim --seeds 8 --threads 1", 20).built(),
-        seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 15", 6).built(),
-        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3 --seeds 15", 6).built(),
-        Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 20, 1.0).of_crates("fuzz").built(),
-        torture("torture", "osd", "xtask torture --short", 55, 1.0).built(),
-        torture("torture-cloud", "cloud host", "xtask torture --cloud --short", 50, 0.7).built(),
-        Job::new("deploy", "tools", "xtask deploy --short cloud", 90, 0.6)
-            .running(PROGRAM)
-            .reading("tests/deploy/run.py")
-            .built()
-            .in_lab(),
-    ];
-    for &(folder, seconds, cores) in UNIT {
-        let path =
-            if util::root().join(folder).is_dir() { folder.to_owned() } else { format!("crates/{folder}") };
-        let job =
-            Job::new(&format!("unit/{folder}"), folder, &format!("xtask test {folder}"), seconds, cores);
-        let job = job.of_crates(&path).after(&["packages", "build-tests"]);
-        // The long tier has more seeds of each.
-        let job = job.env("PG_SEEDS", "8").env("STORE_SEEDS", "0..4");
-        jobs.push(job.env("QUORUM_SEEDS", "15").env("COUNTERS_SEEDS", "15"));
-    }
-    for row in rows_of(Tier::Short) {
-        jobs.extend(script(row, Tier::Short)?.into_iter().map(|job| job.built().args(&["--ci"])));
-    }
-    Ok(jobs)
-}
-
-fn long() -> anyhow::Result<Vec<Job>> {
-    let root = util::root().to_string_lossy().into_owned();
-    let install = build("cargo-install", "cargo install --locked --force --root target/install --git", 500);
-    let installed = Job::new("cloud/installed-from-git", "tools", "xtask clients cloud/installed", 60, 0.8);
-    let sim = |name, flags: &str, seconds| {
-        seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}"), seconds).built()
-    };
-    let tests = |name, subject, folder, line, seconds| {
-        seeds(name, subject, folder, line, seconds).after(&["packages", "build"])
-    };
-    let mut jobs = vec![
-        packages().args(&["--long"]),
-        build_dev(),
-        Job::new("python-tools", "", "xtask build --python-tools", 90, 0.8).after(&["packages"]),
-        Job::new("horizon", "", "xtask build --horizon", 60, 0.8).after(&["packages"]),
-        build_dist(),
-        build("build-released", "xtask build --released 0.2..", 400),
-        install.args(&[&format!("file://{root}"), "loligo"]),
-        installed
-            .running(PROGRAM)
-            .reading("tests/clients/cloud/installed.sh")
-            .shipped()
-            .after(&["cargo-install"])
-            .with_guests()
-            .env("PROGRAM", &format!("{root}/target/install/bin/loligo")),
-        torture("torture", "osd", "xtask torture", 180, 1.0).shipped(),
-        torture("torture-cloud", "cloud host", "xtask torture --cloud", 245, 0.5).shipped(),
-        scale("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 40, 0.5),
-        scale("scale-cloud", "cloud host", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0),
-        Job::new("guest", "cloud", "xtask guest", 20, 1.0).running("").shipped().with_guests(),
-        Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).of_crates("fuzz").built(),
-        sim("sim", "--seeds 500", 500),
-        sim("sim-erasure", "--erasure --seeds 500", 900),
-        sim("sim-undo", "--inject undo-forgets-data", 60),
-        sim("sim-shard-log", "--inject longest-shard-log-wins", 60),
-        sim("sim-delta", "--inject delta-forgets-old-data", 20),
-        sim("sim-split", "--inject split-forgets-requests", 10),
-        sim("sim-merge", "--inject merge-forgets-requests", 60),
-        sim("sim-old-copy", "--inject merge-trusts-old-copy", 40),
-        tests("sim-planted", "osd", "testing/sim", "xtask test sim -- --ignored", 100),
-        tests("sim-pg", "osd", "osd/pg", "xtask test pg -- --include-ignored", 100),
-        tests("sim-store", "osd", "osd/store-core", "xtask test store-core", 60),
-        seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 400).built(),
-        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 330).built(),
-        seeds("sim-s3-planted", "gateway", "testing/s3-sim", "xtask sim --s3 --inject all", 30).built(),
-        tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 20),
-        seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),
-        tests("sim-counters", "consensus", "consensus/counters", "xtask test counters", 100)
-            .env("COUNTERS_SEEDS", "300"),
-        tests("sim-cloud", "host", "host/agent-core", "xtask sim --cloud --seeds 100", 400),
-        tests("rbd-migration", "client", "client/rbd-core", "xtask test rbd-core -- migration::", 100)
-            .env("MIGRATION_SEEDS", "8"),
-        tests(
-            "hostile-requests",
-            "cloud",
-            "cloud/cloud-core",
-            "xtask test cloud-core -- routes:: scoped_roles::",
-            180,
-        )
-        .env("LOLIGO_LONG", "1"),
-    ];
-    jobs.extend(STORIES.iter().map(story));
-    for row in rows_of(Tier::Long) {
-        jobs.extend(script(row, Tier::Long)?.into_iter().map(|job| {
-            let job = job.shipped().env("LOLIGO_LONG", "1");
-            job.env("FULL_ROUNDS", "5").env("RELAY_ROUNDS", "6").env("RELAY_KILLS", "2")
-        }));
-    }
-    Ok(jobs)
-}
-
-fn gate() -> anyhow::Result<Vec<Job>> {
-    let last = releases::find("last")?.context("there is no release")?;
-    let bench = |name: &str, subjects: &'static str, flags: &str, seconds| {
-        let subject = subjects.split(' ').next().unwrap_or_default();
-        let job = Job::new(&format!("bench/{name}"), subject, &format!("xtask bench {flags}"), seconds, 2.0);
-        job.running(subjects).reading("tests/bench").shipped().memory(3000).alone()
-    };
-    let beside_last = format!("--parts paired,cold --only loligo --baseline {}", last.number);
-    let mut advisories =
-        Job::new("advisories", "", "xtask check --advisories", 300, 1.0).reading("Cargo.lock");
-    advisories.verdict_lifetime = Some(Duration::from_secs(7 * 24 * 3600));
-    // With the long tier's, these make 2,000 seeds.
-    let more_seeds = |name, flags: &str, seconds| {
-        seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}--start 501 --seeds 1500"), seconds)
-            .built()
-    };
-    Ok(vec![
-        packages(),
-        build_dev(),
-        build_dist(),
-        build("build-baseline", &format!("xtask build --released {} --dist", last.number), 700),
-        advisories,
-        more_seeds("sim", "", 1500),
-        more_seeds("sim-erasure", "--erasure ", 2700),
-        bench("last-release", "osd", &beside_last, 1200).after(&["build-baseline"]),
-        bench("stock", "osd", "--parts clusters,libraries,cold", 1500),
-        bench("hard-disk", "osd", "--parts hdd,hdd-ssd", 2200),
-        bench("erasure", "osd", "--parts erasure", 1800),
-        bench("fs", "fs", "--fs", 900),
-        bench("filters", "host", "--filters", 40),
-        bench("iscsi", "gateway", "--iscsi", 200),
-        bench("s3", "gateway", "--s3", 420),
-        bench("cloud", "cloud host", "--cloud", 120),
-        bench("balancers", "host cloud", "--balancers", 150),
-        bench("backups", "ops client", "--backups", 200),
-        bench("import", "tools cloud", "--import", 120),
-        Job::new("soak", "tools", "xtask soak", 4000, 2.0)
-            .running(PROGRAM)
-            .reading("tests/deploy")
-            .shipped()
-            .in_lab()
-            .alone(),
-    ])
 }
 
 /// Fails if a script, a story or a crate would run in no tier.
@@ -495,23 +316,27 @@ pub fn ensure_all_have_rows() -> anyhow::Result<()> {
     }
     for package in workspace::packages()? {
         let dir = package.dir.strip_prefix("crates").unwrap_or(&package.dir);
-        ensure!(UNIT.iter().any(|row| dir.starts_with(row.0)), "{} has no row in {}", dir.display(), file!());
+        let has_row = short::UNIT.iter().any(|row| dir.starts_with(row.0));
+        ensure!(has_row, "{} has no row in {}", dir.display(), Tier::Short.source());
     }
     Ok(())
 }
 
 /// The jobs of a tier. Each stands behind those that it comes after.
 pub fn of(tier: Tier) -> anyhow::Result<Vec<Job>> {
-    match tier {
-        Tier::Short => short(),
-        Tier::Long => long(),
-        Tier::Gate => gate(),
-    }
+    let jobs = match tier {
+        Tier::Short => short::jobs(),
+        Tier::Long => long::jobs(),
+        Tier::Gate => gate::jobs(),
+    };
+    let with_source = |job: Job| if job.is_preparation() { job } else { job.reading(&tier.source()) };
+    Ok(jobs?.into_iter().map(with_source).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::releases;
 
     #[test]
     fn names_are_unique_and_each_job_stands_behind_those_that_it_comes_after() {
