@@ -6,12 +6,15 @@
 use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
 use anyhow::Context;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 /// Seeds of a simulation that is a test, when none are given.
 const SEEDS: &str = "1000";
-/// Its time limit.
+/// From so many seeds on, an optimized build pays.
+const MANY_SEEDS: u64 = 200;
+/// The time limit of a simulation that is a test.
 const LIMIT: Duration = Duration::from_secs(3600);
 
 /// Builds and runs it.
@@ -26,15 +29,38 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         let test = [&SAME_FEATURES[..], &test, &with_planted_bugs].concat();
         return as_test("cloud", &test, &args);
     }
-    let profile = Profile::Dev.unless_chosen()?;
     let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim")]
         .into_iter()
         .find(|(flag, _)| util::take_flag(&mut args, flag));
     let package = chosen.map_or("sim", |(_, package)| package);
-    profile.build(&[package])?;
-    let program = profile.dir().join(format!("loligo-{package}"));
+    let profile = Profile::Dev.unless_chosen()?;
+    let folder = if profile == Profile::Dev && has_many_seeds(&args) {
+        build_optimized()?
+    } else {
+        profile.build(&[package])?;
+        profile.dir()
+    };
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    run(&program.to_string_lossy(), &args)
+    run(&folder.join(format!("loligo-{package}")).to_string_lossy(), &args)
+}
+
+fn has_many_seeds(args: &[String]) -> bool {
+    let is_few = |pair: &[String]| {
+        pair[0] == "--seed" || pair[0] == "--seeds" && pair[1].parse().is_ok_and(|n: u64| n < MANY_SEEDS)
+    };
+    !args.windows(2).any(is_few) && !args.iter().any(|arg| arg == "--help")
+}
+
+/// Builds the simulations optimized, but with the assertions and overflow checks of the dev profile.
+fn build_optimized() -> anyhow::Result<PathBuf> {
+    let mut args = vec!["build", "--locked", "--profile", "sim"];
+    for setting in ["profile.sim.inherits='dev'", "profile.sim.opt-level=2", "profile.sim.incremental=false"]
+    {
+        args.extend(["--config", setting]);
+    }
+    args.extend(["sim", "fs-sim", "s3-sim"].into_iter().flat_map(|package| ["--package", package]));
+    run("cargo", &args)?;
+    Ok(Profile::Dev.dir().with_file_name("sim"))
 }
 
 /// Runs a simulation that is a test. It reads the number of its seeds from `<NAME>_SEEDS`.
@@ -50,4 +76,16 @@ fn as_test(name: &str, test: &[&str], args: &[String]) -> anyhow::Result<()> {
     util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds), LIMIT)?;
     println!("{name}: {seeds} seeds without a finding");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_few_seeds_wait_for_no_optimized_build() {
+        let is_many = |line: &str| super::has_many_seeds(&Vec::from_iter(line.split(' ').map(str::to_owned)));
+        assert_eq!(
+            ["--erasure", "--seeds 500", "--seeds 8", "--seed 900 --trace"].map(is_many),
+            [true, true, false, false]
+        );
+    }
 }
