@@ -45,10 +45,16 @@ def mirror():
     return found.split()[0]
 
 
+def bootstrap(suite, root, packages):
+    """With mounts of its own, which would outlive a run that is stopped."""
+    sh(f"""rm -rf --one-file-system {root}
+        unshare --mount mmdebstrap --variant=minbase --include={packages} {suite} {root} {mirror()}""")
+
+
 def build_root(downloads):
     """Makes the files that all hosts start from. `downloads` are put into apt's cache, in the place of a mirror."""
     if not (ROOT / "etc/lab").exists():
-        sh(f"rm -rf --one-file-system {ROOT}; mmdebstrap --variant=minbase --include={PACKAGES} bookworm {ROOT} {mirror()}")
+        bootstrap("bookworm", ROOT, PACKAGES)
         sh(f"""cd {ROOT}; mkdir -p -m700 root/.ssh root/my-cluster; ssh-keygen -qN '' -t ed25519 -f root/.ssh/id_ed25519
             cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
             echo "* $(cat etc/ssh/ssh_host_ed25519_key.pub)" >root/.ssh/known_hosts
@@ -93,9 +99,8 @@ def build_other_root(suite):
     root = HOME / f"{suite}-root"
     if (root / "etc/lab").exists():
         return
-    packages = ",".join([PACKAGES, "swtpm-tools", *COMPUTE_PACKAGES.split()])
-    sh(f"""rm -rf --one-file-system {root}; mmdebstrap --variant=minbase --include={packages} {suite} {root} {mirror()}
-        cd {COMPUTE_ROOT}; cp -a --parents root/.ssh root/my-cluster etc/ssh/ssh_host_* etc/machine-id etc/systemd/network \\
+    bootstrap(suite, root, ",".join([PACKAGES, "swtpm-tools", *COMPUTE_PACKAGES.split()]))
+    sh(f"""cd {COMPUTE_ROOT}; cp -a --parents root/.ssh root/my-cluster etc/ssh/ssh_host_* etc/machine-id etc/systemd/network \\
             etc/systemd/system/systemd-udevd*.d etc/libvirt/qemu.conf {root}
         cd {root}; rm -f var/lib/dbus/machine-id; chroot . systemctl enable systemd-networkd
         chroot . systemctl mask timers.target getty.target systemd-logind systemd-networkd-wait-online e2scrub_reap""")
