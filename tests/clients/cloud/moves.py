@@ -1,10 +1,25 @@
 """The steps of moves.sh: CLOUD-FOLDER STOCK-FOLDER LOLIGO."""
 
+import json
 import os
 import subprocess
 
 import rbd
-from moving import POOLS, VOLUMES, await_end, check_one_image_each, create, image, kill, message, place, retype, up
+from moving import (
+    POOLS,
+    VOLUMES,
+    await_end,
+    check_one_image_each,
+    create,
+    folder,
+    image,
+    kill,
+    loligo,
+    message,
+    place,
+    retype,
+    up,
+)
 from o_http import same, wait
 from o_lib import cloud, ok, refused, say, until
 
@@ -23,6 +38,12 @@ def cinder(line, error=None):
     done = subprocess.run(["cinder", "--os-volume-api-version", "3.70", *line.split()], capture_output=True, text=True)
     assert error in done.stderr if error else done.returncode == 0, f"FAILED: cinder {line}: {done.stdout}{done.stderr}"
     return done.stdout
+
+
+def backup_command(line):
+    store = ["--url", f"{folder}/store", "--key-file", f"{folder}/key", "--conf", f"{folder}/ceph.conf"]
+    done = subprocess.run([loligo, "backup", *line.split(), *store], capture_output=True, text=True)
+    return done.returncode, done.stdout + done.stderr
 
 
 def listed(kind, query=""):
@@ -145,3 +166,23 @@ until("volume", old, "gone")
 same((listed("volume")[f"volume-{old}"], listed("snapshot")), (None, {f"snapshot-{snapshot}": None}))
 same(used("volumes_stock", "snapshots"), [1, 0])
 check_one_image_each(("stock", f"volume-{old}"))
+
+say("the steward's backups name what is in another cluster, and keep no volume from moving")
+ok(f"volume set --bootable {two}")
+data, lone = create("data", "ceph"), create("lone", "stock")
+ok(f"server create --volume {two} --block-device uuid={data} --flavor m1.tiny --network private split")
+server = until("server", "split", "ACTIVE")["id"]
+same(backup_command("store add here")[0], 0)
+status, said = backup_command(f"create project:{cloud.project}")
+assert status == 0 and f"{lone} is left out" in said and f"{server} is without" in said, said
+same(backup_command(f"create volume:{lone}")[0], 1)
+[saved] = json.loads(backup_command(f"list --json server:{server}")[1])
+status, said = backup_command(f"restore {saved['id']} --new {folder}/openrc")
+assert status == 1 and "lacks the root disk" in said, said
+with image(three) as disk:
+    names = [snap["name"] for snap in disk.list_snaps()]
+assert any(name.startswith("loligo-backup.") for name in names), names
+with image(three, read_only=False) as disk:
+    disk.remove_snap("mine")
+ok(f"volume migrate --host loligo@stock {three}")
+await_end(three, "stock")

@@ -10,7 +10,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/cloud/lib.sh
 . "$HERE/lib.sh"
 
-backends_up --fake-hypervisor
+backends_up --fake-hypervisor --steward
 backend add twin --pool volumes >/dev/null 2>&1
 PYTHONPATH=$HERE/..:$HERE/support /usr/bin/python3 -B "$HERE/moves.py" "$D" "$STOCK" "$LOLIGO"
 say "ok"

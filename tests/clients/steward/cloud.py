@@ -138,6 +138,7 @@ admin("POST", f"{admin.volume}/volumes/{spare}/action", {"os-reset_status": {"st
 loligo("schedule", "run", "all")
 backend = admin("GET", f"{admin.volume}/volumes/{spare}")["volume"]["os-vol-host-attr:host"].split("#")[0]
 offered = admin("GET", f"{admin.volume}/os-snapshot-manage?host={backend}")
-assert not any(found["safe_to_manage"] for found in offered["manageable-snapshots"]), offered
+ours = [found for found in offered["manageable-snapshots"] if "loligo-backup" in found["reference"]["source-name"]]
+assert ours and not any(found["safe_to_manage"] for found in ours), offered
 loligo("schedule", "remove", "all")
 assert "loligo-backup" not in loligo("rbd", "snap", "ls", f"volumes/volume-{spare}")

@@ -47,7 +47,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/members", "cloud host web", Both, 20, 0.4),
     ("cloud/migration", "cloud host", Long, 35, 0.8),
     ("cloud/monitoring", "cloud host", Short, 5, 0.7),
-    ("cloud/moves", "cloud host", Long, 70, 0.8),
+    ("cloud/moves", "cloud host ops", Long, 70, 0.8),
     ("cloud/moves_guest", "cloud host", Long, 240, 1.0),
     ("cloud/network_features", "host cloud", Long, 40, 0.3),
     ("cloud/network_guest", "cloud host", Long, 120, 1.0),

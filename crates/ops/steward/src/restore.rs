@@ -148,6 +148,11 @@ impl Restorer<'_> {
 
     async fn new_server(&self, api: &Api, files: &Files) -> anyhow::Result<()> {
         let (settings, old) = (&files.manifest.settings, &files.manifest.settings["server"]);
+        let root = text(&settings["devices"][0]);
+        ensure!(
+            files.nodes.contains_key(root),
+            "it lacks the root disk {root}, which was in another cluster: restore its disks one by one"
+        );
         let (flavors, wanted) = (api.get("/compute/v2.1/flavors").await?, &old["flavor"]["original_name"]);
         let flavor = items(&flavors["flavors"]).iter().find(|flavor| flavor["name"] == *wanted);
         let flavor = flavor.with_context(|| format!("the cloud has no flavor {wanted}: make one"))?;

@@ -2,7 +2,7 @@
 //!
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
 
-use super::selection::Selection;
+use super::selection::{Selection, is_named};
 use super::{Run, Tally, records, zone};
 use crate::Cluster;
 use crate::cloud::{self, COMPUTE, Disk, Resource};
@@ -51,6 +51,10 @@ async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Result
 
 fn local_disks(resource: &Resource) -> impl Iterator<Item = &Disk> {
     resource.disks.iter().filter(|disk| disk.cluster.is_none())
+}
+
+fn has_local_disk(resource: &Resource) -> bool {
+    local_disks(resource).next().is_some()
 }
 
 /// Removes an image's snapshots that pass a test.
@@ -179,7 +183,7 @@ impl Saver<'_> {
         last: Option<&Backup>,
         tally: &mut Tally,
     ) -> anyhow::Result<()> {
-        ensure!(local_disks(resource).next().is_some(), "it is in another cluster");
+        ensure!(has_local_disk(resource), "it is in another cluster");
         let foreign = resource.disks.iter().filter(|disk| disk.cluster.is_some());
         tally.notes.extend(
             foreign.map(|disk| format!("{item} is without {}, which is in another cluster", disk.device)),
@@ -266,6 +270,10 @@ pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyho
         }
         let mut failures = Vec::new();
         for (item, resource) in &selection.items {
+            if !has_local_disk(resource) && !is_named(&run.schedule().select, item) {
+                tally.notes.push(format!("{item} is left out, since it is in another cluster"));
+                continue;
+            }
             match saver.save(item, resource, last.get(item).copied(), &mut tally).await {
                 Ok(()) => tally.made += 1,
                 Err(e) => failures.push((item, e)),

@@ -31,6 +31,13 @@ fn is_selected(selector: &Selector, kind: Kind, resource: &Resource) -> bool {
     }
 }
 
+/// Whether it is selected by its id, so that a run fails without it.
+pub fn is_named(selectors: &[Selector], item: &Item) -> bool {
+    selectors
+        .iter()
+        .any(|selector| matches!(selector, Selector::Server(id) | Selector::Volume(id) if *id == item.id))
+}
+
 fn rbd_image(pool: &str, image: &str) -> (Item, Resource) {
     let disk = Disk { device: "disk".into(), pool: pool.into(), image: image.into(), ..Disk::default() };
     let id = format!("{pool}/{image}");
@@ -67,13 +74,11 @@ impl Selection {
                 }
             }
             for (kind, resource) in resources(&inventory).filter(|(_, resource)| !resource.is_settled) {
-                let mut selecting =
-                    selectors.iter().filter(|selector| is_selected(selector, kind, resource)).peekable();
-                if selecting.peek().is_none() {
+                if !selectors.iter().any(|selector| is_selected(selector, kind, resource)) {
                     continue;
                 }
                 let item = Item { kind, id: resource.id.clone() };
-                if selecting.any(|selector| matches!(selector, Selector::Server(_) | Selector::Volume(_))) {
+                if is_named(selectors, &item) {
                     tally.fail(&item, &anyhow!("its status is {}", resource.status));
                 } else if kind == Kind::Volume && resource.status == "error" {
                     tally.notes.push(format!("{item} is left out, since its status is error"));
