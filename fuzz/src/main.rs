@@ -185,6 +185,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
     };
     let mut kept = (target.samples)();
     kept.retain(|s| s.len() <= mutate::INPUT_MAX);
+    assert!(!kept.is_empty(), "{} starts from nothing", target.name);
     kept.push(Vec::new());
     let given = kept.len();
     let mut seen = BTreeSet::new();

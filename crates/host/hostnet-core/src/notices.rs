@@ -54,6 +54,22 @@ impl Notices {
     }
 }
 
+/// For fuzzing: a datagram goes to each reader of netlink.
+pub fn fuzz(datagram: &[u8]) {
+    Notices::new("t", vec!["t".to_owned()]).read(datagram);
+    crate::balancer::counters::read(datagram, &mut Default::default());
+    let _ = (netlink::error(datagram), netlink::has_deleted_link(datagram));
+}
+
+/// A transaction with a table, a counter's name and its nested numbers.
+pub fn samples() -> Vec<Vec<u8>> {
+    let mut batch = netlink::Batch::default();
+    let numbers = [&[12, 0, 1, 0][..], &[7; 8]].concat();
+    batch.add(NEW_GENERATION, [(TABLE, &b"t-load\0"[..])]);
+    batch.add(0, [(TABLE, &b"t\0"[..]), (2, b"in-a\0"), (4, &numbers)]);
+    vec![batch.finish()]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
