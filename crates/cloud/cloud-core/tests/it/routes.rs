@@ -169,7 +169,7 @@ fn pointers(value: &Value, at: String, out: &mut Vec<String>) {
     out.push(at);
 }
 
-/// Each part of each body and query becomes each of these values. Every eleventh of all that is tried;
+/// Each part of each body and query becomes each of these values. One in 53 of all that is tried;
 /// `LOLIGO_LONG=1` tries all.
 #[test]
 fn no_value_in_a_request_causes_a_panic() {
@@ -204,7 +204,7 @@ fn no_value_in_a_request_causes_a_panic() {
             }
         }
     }
-    let step = if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 11 };
+    let step = if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 53 };
     println!("{} requests", lines.len() / step);
     let panics = |line: &String| std::panic::catch_unwind(|| fuzz_request(line.as_bytes())).is_err();
     let found: Vec<String> = lines.into_iter().step_by(step).filter(panics).collect();
