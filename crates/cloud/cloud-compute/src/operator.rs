@@ -5,12 +5,17 @@ use cloud_api::compute::operator::{Drain, DrainedServer};
 use cloud_api::{NoContent, Success};
 use cloud_state::compute::Server;
 use cloud_state::storage::Location;
-use cloud_state::{Ctx, Halt, State};
+use cloud_state::{Ctx, Halt, Reply, State};
+use http_core::Answer;
 
-/// `GET /operator`: its rule says who may see the clusters and the log of changes. The shell reads those, as
-/// it does the answer of `GET /operator/records`.
+/// `GET /operator`: its rule says who may see the clusters and the log of changes. The shell reads those.
 pub fn admit(_: &Ctx<'_>, _: &State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
+}
+
+/// `GET /operator/records`. The shell answers with a file in place of this, so its description has no type.
+pub fn admit_backup(_: &Ctx<'_>, _: &State) -> Reply {
+    Ok(Answer::empty(204))
 }
 
 /// `POST /hosts/{host}/drain`: disables the host, and gives each of its servers that is not busy one try.

@@ -66,7 +66,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/operator", rule::OPERATOR_SHOW, crate::operator::admit),
     route!(Get as Leader, "/operator/health", rule::OPERATOR_SHOW, crate::steward::health),
     route!(Get, "/operator/disks", rule::OPERATOR_BACKUP, crate::steward::inventory),
-    route!(Get, "/operator/records", rule::OPERATOR_BACKUP, crate::operator::admit),
+    route!(Get, "/operator/records", rule::OPERATOR_BACKUP, crate::operator::admit_backup),
     route!(
         Post as Leader,
         "/operator/servers/{server_id}/freeze",

@@ -1,11 +1,11 @@
 //! Users set up their own second factor.
 
-use crate::factors::{ENABLED, RULES, TOTP, credentials, fits, rules, totp_key};
+use crate::factors::{TOTP, credentials, fits, totp_key};
 use crate::passwords::is_right;
 use crate::{user_credentials, users};
 use cloud_api::NoContent;
 use cloud_api::identity::logins::EnrollTotp;
-use cloud_state::identity::{UserCredential, micros};
+use cloud_state::identity::{MULTI_FACTOR_ENABLED, MULTI_FACTOR_RULES, UserCredential, micros};
 use cloud_state::{Ctx, Halt, Password, State};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -30,10 +30,10 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     let credential =
         UserCredential { id, user: user.id.clone(), project: None, credential_type, blob: body.secret };
     user_credentials::add(ctx, state, credential)?;
-    user.options.insert(ENABLED.into(), json!(true));
-    if rules(&user).is_empty() {
-        user.options.insert(RULES.into(), json!([["password", TOTP]]));
-    } else if !rules(&user).iter().flatten().any(|method| method == TOTP) {
+    user.options.insert(MULTI_FACTOR_ENABLED.into(), json!(true));
+    if user.login_rules().is_empty() {
+        user.options.insert(MULTI_FACTOR_RULES.into(), json!([["password", TOTP]]));
+    } else if !user.login_rules().iter().flatten().any(|method| method == TOTP) {
         return Err(
             Fault::conflict("An administrator has set rules for your logins, and none has totp.").into()
         );

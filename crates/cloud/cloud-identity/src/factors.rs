@@ -4,7 +4,9 @@
 use crate::tokens::domain_json;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cloud_state::identity::{Key, User, UserCredential, UserCredentialsBy, micros, time};
+use cloud_state::identity::{
+    Key, LOGIN_METHODS, MULTI_FACTOR_RULES, User, UserCredential, UserCredentialsBy, micros, time,
+};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, State};
 use hmac::{Hmac, Mac};
@@ -16,10 +18,6 @@ use subtle::ConstantTimeEq;
 
 /// The method, and the type of its credentials.
 pub const TOTP: &str = "totp";
-/// The options of users.
-pub const ENABLED: &str = "multi_factor_auth_enabled";
-pub const RULES: &str = "multi_factor_auth_rules";
-const METHODS: [&str; 5] = ["password", TOTP, "token", "application_credential", "openid"];
 const RULES_MAX: usize = 16;
 const STEP_SECONDS: u32 = 30;
 const RECEIPT_HEADER: &str = "openstack-auth-receipt";
@@ -66,25 +64,19 @@ pub fn check_passcode(ctx: &Ctx<'_>, state: &State, user: &User, given: &str) ->
     }
 }
 
-/// Reads the option [`RULES`]: lists of methods, each of which makes a login.
+/// Reads the option [`MULTI_FACTOR_RULES`]: lists of methods, each of which makes a login.
 pub fn parse_rules(value: &Value) -> Result<Vec<Vec<String>>, Fault> {
     let is_rule = |rule: &Vec<String>| {
-        (1..=METHODS.len()).contains(&rule.len()) && rule.iter().all(|m| METHODS.contains(&m.as_str()))
+        (1..=LOGIN_METHODS.len()).contains(&rule.len())
+            && rule.iter().all(|m| LOGIN_METHODS.contains(&m.as_str()))
     };
     let rules = serde_json::from_value::<Vec<Vec<String>>>(value.clone()).ok();
     rules.filter(|rules| rules.len() <= RULES_MAX && rules.iter().all(is_rule)).ok_or_else(|| {
-        let methods = METHODS.join(", ");
+        let methods = LOGIN_METHODS.join(", ");
         Fault::bad_request(format!(
-            "Invalid input for field '{RULES}': up to {RULES_MAX} lists of {methods}."
+            "Invalid input for field '{MULTI_FACTOR_RULES}': up to {RULES_MAX} lists of {methods}."
         ))
     })
-}
-
-/// The rules that bind a user; none if any method will do. An import may have brought rules with methods
-/// that are unknown here. They bind, too, and no login fits them.
-pub fn rules(user: &User) -> Vec<Vec<String>> {
-    let rules = user.options.get(RULES).filter(|_| user.has_option(ENABLED));
-    rules.and_then(|rules| serde_json::from_value(rules.clone()).ok()).unwrap_or_default()
 }
 
 fn signature(key: &Key, content: &str) -> String {
@@ -102,7 +94,7 @@ pub fn receipt(ctx: &Ctx<'_>, state: &State, user: &User, methods: &[String]) ->
             "methods": methods, "issued_at": zulu(time(issued)), "expires_at": zulu(time(issued + RECEIPT_LIFE_US)),
             "user": {"id": user.id, "name": user.name, "domain": domain_json(all, &user.domain)},
         },
-        "required_auth_methods": rules(user),
+        "required_auth_methods": user.login_rules(),
         "error": {"code": 401, "title": "Unauthorized", "message": "This user's login needs a second factor."},
     });
     Answer::json(401, &body).with(RECEIPT_HEADER, format!("{content}.{signature}"))

@@ -32,7 +32,6 @@ mod users;
 
 pub use cloud_state::identity::IMPORTED_HASH;
 pub use cloud_state::identity::{Provider, Question};
-pub use factors::ENABLED as MULTI_FACTOR_OPTION;
 pub use first::{First, begin, keep_house, register};
 pub use passwords::nobodys;
 pub use tokens::authenticate;

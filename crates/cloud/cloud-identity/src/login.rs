@@ -255,7 +255,7 @@ fn by_passcode(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, before: Option<Prove
     let user = user(state, f)?.0.and_then(|user| state.identity.active_user(&user.id));
     let is_due = |user: &&User| match &before {
         Some(proven) => proven.user == user.id,
-        None => factors::rules(user).iter().any(|rule| rule == &[TOTP]),
+        None => user.login_rules().iter().any(|rule| rule == &[TOTP]),
     };
     let user = user.filter(is_due).ok_or_else(Fault::unauthorized)?;
     factors::check_passcode(ctx, state, user, passcode)?;
@@ -299,7 +299,7 @@ fn prove(ctx: &Ctx<'_>, state: &State, identity: Fields<'_>) -> Result<Proven, H
 /// The user, if the login fits none of its rules. An application credential and a provider are bound by none.
 fn unsatisfied<'s>(state: &'s State, proven: &Proven) -> Option<&'s User> {
     let user = state.identity.users.get(&proven.user)?;
-    let (rules, has) = (factors::rules(user), |method: &str| proven.methods.iter().any(|m| m == method));
+    let (rules, has) = (user.login_rules(), |method: &str| proven.methods.iter().any(|m| m == method));
     let is_exempt = rules.is_empty() || proven.credential.is_some() || has(crate::openid::OPENID);
     (!is_exempt && !rules.iter().any(|rule| rule.iter().all(|method| has(method)))).then_some(user)
 }

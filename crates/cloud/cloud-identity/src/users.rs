@@ -4,7 +4,9 @@ use crate::factors;
 use crate::lists::{collection, of_table};
 use crate::passwords::{self, SetBy, is_right};
 use crate::projects::find_domain;
-use cloud_state::identity::{Extra, PasswordState, Tables, User, UsersBy, micros};
+use cloud_state::identity::{
+    Extra, MULTI_FACTOR_ENABLED, MULTI_FACTOR_RULES, PasswordState, Tables, User, UsersBy, micros,
+};
 use cloud_state::{Ctx, Password, Reply, State};
 use http_core::query::Comparison;
 use http_core::{Answer, Fault, Fields};
@@ -26,7 +28,7 @@ const KNOWN: &[&str] = &[
 ];
 /// The options of users. Nobody is disabled for inactivity here, so the last one always holds.
 const OPTIONS: &[&str] = &[
-    factors::ENABLED,
+    MULTI_FACTOR_ENABLED,
     "ignore_change_password_upon_first_use",
     "ignore_password_expiry",
     "ignore_lockout_failure_attempts",
@@ -56,10 +58,10 @@ fn check_name(all: &Tables, u: &User) -> Result<(), Fault> {
 fn set_options(state: &State, user: &mut User, f: Fields<'_>) -> Result<(), Fault> {
     let Some(options) = f.object("options")? else { return Ok(()) };
     for (name, value) in options.0 {
-        if name == factors::RULES && !value.is_null() {
+        if name == MULTI_FACTOR_RULES && !value.is_null() {
             factors::parse_rules(value)?;
             user.options.insert(name.clone(), value.clone());
-        } else if name != factors::RULES && !OPTIONS.contains(&name.as_str()) {
+        } else if name != MULTI_FACTOR_RULES && !OPTIONS.contains(&name.as_str()) {
             let says = format!("Invalid input for field 'options': {name:.255} is no option of users");
             return Err(Fault::bad_request(says));
         } else if let Some(is_on) = options.flag(name)? {
@@ -71,7 +73,7 @@ fn set_options(state: &State, user: &mut User, f: Fields<'_>) -> Result<(), Faul
             user.options.shift_remove(name);
         }
     }
-    if user.has_option(factors::ENABLED) {
+    if user.has_option(MULTI_FACTOR_ENABLED) {
         state.check_level(CloudLevel::V3, "logins with several factors")?;
     }
     Ok(())

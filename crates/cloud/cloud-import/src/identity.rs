@@ -4,8 +4,8 @@ use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::compute::{KeyPair, ServersBy};
 use cloud_state::identity::{
     AccessRule, Actor, Assignment, Credential, Endpoint, Extra, Group, GroupsBy, IMPORTED_HASH, Implied,
-    Membership, PasswordState, Place, Project, ProjectsBy, Region, Role, RolesBy, Secret, Tables, Trust,
-    User, UserCredential, UsersBy,
+    LOGIN_METHODS, Membership, PasswordState, Place, Project, ProjectsBy, Region, Role, RolesBy, Secret,
+    Tables, Trust, User, UserCredential, UsersBy,
 };
 use cloud_state::image::ImagesBy;
 use cloud_state::network::{self, NetworksBy, PortsBy, RoutersBy, RulesBy};
@@ -191,6 +191,12 @@ fn hash(r: Record<'_>) -> Option<String> {
     r.nonempty("hash").map(|hash| format!("{IMPORTED_HASH}{hash}"))
 }
 
+fn is_locked_out(user: &User) -> bool {
+    let is_unknown = |method: &String| !LOGIN_METHODS.contains(&method.as_str());
+    let rules = user.login_rules();
+    !rules.is_empty() && rules.iter().all(|rule| rule.iter().any(is_unknown))
+}
+
 pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let state = &mut *import.state;
     let mut row = User {
@@ -223,6 +229,9 @@ pub fn user(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         }
         None if row.password.is_none() => {
             Some("It has no hash, as users of LDAP and of single sign-on have none. Give it a password here.")
+        }
+        None if is_locked_out(&row) => {
+            Some("Each of its rules for logins has a method that is unknown here. Give it other rules.")
         }
         None => None,
     };

@@ -458,7 +458,10 @@ fn change_ways(
     let ways = subnets::ways("routes", new.routes.flatten().unwrap_or_default())?;
     let mut all_ways = r.ways.clone();
     change(&mut all_ways, ways);
-    check_ways(all, &r, &all_ways)?;
+    // An import or release 0.3 may have left more than a router can get.
+    if all_ways.len() > r.ways.len() {
+        check_ways(all, &r, &all_ways)?;
+    }
     r.ways = all_ways;
     let r = keep(ctx, all, r);
     Ok(Success::new(json(all, &eye, &r)))

@@ -134,7 +134,7 @@ pub fn reset_admin(secret: impl Into<Secrets>, keys: &mut Stored, hash: String) 
     let mut admin = state.identity.users.iter().find(|u| u.name == "admin" && u.domain == "default")?.clone();
     (admin.password, admin.password_state, admin.enabled) = (Some(hash), Default::default(), true);
     // The new openrc has only a password.
-    admin.options.remove(crate::identity::MULTI_FACTOR_OPTION);
+    admin.options.remove(cloud_state::identity::MULTI_FACTOR_ENABLED);
     state.identity.users.put(admin);
     state.stage(&vault, &mut batch);
     apply(keys, batch);

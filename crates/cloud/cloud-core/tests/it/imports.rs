@@ -119,3 +119,26 @@ fn a_port_comes_without_a_name_that_is_refused() {
     assert_eq!(send(&mut scene, "port", &port)["new"], 1);
     assert_eq!(scene.state().network.ports.get(ID).unwrap().dns_name, "");
 }
+
+#[test]
+fn a_user_whom_no_rule_lets_in_is_named() {
+    let has_finding = |rules: Value| {
+        let options = json!({"multi_factor_auth_enabled": true, "multi_factor_auth_rules": rules});
+        let user =
+            json!({"id": "u", "name": "ann", "domain_id": "default", "hash": "$2b$", "options": options});
+        send(&mut Scene::default(), "user", &user).to_string().contains("method that is unknown")
+    };
+    assert!(has_finding(json!([["password", "mapped"]])) && !has_finding(json!([["password"], ["mapped"]])));
+}
+
+#[test]
+fn a_router_with_more_routes_than_it_could_get_can_lose_some() {
+    let mut scene = Scene::default();
+    let route =
+        |n: u32| json!({"destination": format!("172.16.{}.{}/32", n / 250, n % 250), "nexthop": "10.1.0.99"});
+    let routes = Vec::from_iter((0..5002).map(route));
+    send(&mut scene, "router", &json!({"id": ID, "project_id": "p", "routes": routes}));
+    let body = json!({"router": {"routes": [route(0)]}});
+    let answer = scene.ask("admin", &format!("PUT /network/v2.0/routers/{ID}/remove_extraroutes {body}"));
+    assert_eq!(answer.value()["router"]["routes"].as_array().map(Vec::len), Some(5001), "{}", answer.status);
+}

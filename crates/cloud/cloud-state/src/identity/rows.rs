@@ -126,6 +126,11 @@ impl IndexKey<Project> for ProjectsBy<'_> {}
 
 /// Stands before a hash that Keystone has made. It cuts a long password where we digest it.
 pub const IMPORTED_HASH: &str = "keystone:";
+/// A user's option that makes [`MULTI_FACTOR_RULES`] bind.
+pub const MULTI_FACTOR_ENABLED: &str = "multi_factor_auth_enabled";
+/// A user's option with lists of [`LOGIN_METHODS`], each of which makes a login.
+pub const MULTI_FACTOR_RULES: &str = "multi_factor_auth_rules";
+pub const LOGIN_METHODS: [&str; 5] = ["password", "totp", "token", "application_credential", "openid"];
 
 /// A user.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -148,6 +153,12 @@ impl User {
     /// True if this option is on.
     pub fn has_option(&self, name: &str) -> bool {
         self.options.get(name) == Some(&Value::Bool(true))
+    }
+    /// The rules that bind its logins; none if any method will do. An import may have brought rules with
+    /// methods that are unknown here. They bind, too, and no login fits them.
+    pub fn login_rules(&self) -> Vec<Vec<String>> {
+        let rules = self.options.get(MULTI_FACTOR_RULES).filter(|_| self.has_option(MULTI_FACTOR_ENABLED));
+        rules.and_then(|rules| serde_json::from_value(rules.clone()).ok()).unwrap_or_default()
     }
     /// The end of the password.
     pub fn password_expiry(&self) -> Option<When> {
