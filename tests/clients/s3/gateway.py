@@ -9,7 +9,7 @@ import sys
 import urllib.error
 import urllib.request
 
-from botocore.auth import S3SigV4Auth
+from botocore.auth import S3SigV4Auth, S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from gateways import Gateway, admin, client, free_port, loligo, refused, until
@@ -47,6 +47,13 @@ with Gateway("--tls", "--domain", "s3.localhost", "--threads", "2", "--metrics",
     assert "ETag" in one.put_object(Bucket="first", Key="small", Body=DATA[:5000], ServerSideEncryption="AES256")
     refused("PreconditionFailed", one.get_object, Bucket="first", Key="small", IfMatch="other")
     assert fetch(one.generate_presigned_url("get_object", {"Bucket": "first", "Key": "large"})) == (200, DATA)
+    # Amazon's SDK for JavaScript puts a signed URL's headers into its query.
+    copy = AWSRequest("PUT", f"{URL}/first/copy?x-amz-copy-source=first%2Fsmall")
+    keys = Credentials(os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"])
+    S3SigV4QueryAuth(keys, "s3", "default").add_auth(copy)
+    assert b"CopyObjectResult" in fetch(copy.url, "PUT")[1]
+    assert one.get_object(Bucket="first", Key="copy")["Body"].read() == DATA[:5000]
+    one.delete_object(Bucket="first", Key="copy")
     assert fetch(f"{URL}/first/small")[0] == 403
     assert b"TLS" in fetch(f"http://127.0.0.1:{gateway.port}/")[1]
 

@@ -18,7 +18,8 @@ def story(lab):
     changes = api.check([cloud.hosts[name] for name in STORAGE_HOSTS])
     print(f"  {changes} changes, none repeated, failed or doubled; longest pause {pause:.1f} s; {disk.check()} verified writes")
     for host in cloud.hosts.values():
-        host(f"cmp /proc/$(systemctl show -P MainPID 'loligo-*')/exe {new}")
+        for pid in set(host("systemctl show -P MainPID 'loligo-*'").split()) - {"0"} or ["none"]:
+            host(f"cmp /proc/{pid}/exe {new}")
     assert [guest.identity() for guest in guests] == before
     one(f"ping -c1 {two.address}")
     two.attach_volume()
