@@ -170,7 +170,8 @@ check_one_image_each(("stock", f"volume-{old}"))
 say("the steward's backups name what is in another cluster, and keep no volume from moving")
 ok(f"volume set --bootable {two}")
 data, lone = create("data", "ceph"), create("lone", "stock")
-ok(f"server create --volume {two} --block-device uuid={data} --flavor m1.tiny --network private split")
+mapping = f"uuid={data},source_type=volume,destination_type=volume"
+ok(f"server create --volume {two} --block-device {mapping} --flavor m1.tiny --network private split")
 server = until("server", "split", "ACTIVE")["id"]
 same(backup_command("store add here")[0], 0)
 status, said = backup_command(f"create project:{cloud.project}")
