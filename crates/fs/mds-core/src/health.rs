@@ -1,6 +1,7 @@
 //! What a rank reports to the monitors, by stock's kinds. Each text names the client and the file.
 
 use crate::blocked::Blocked;
+use crate::settings::COUNTED_PERCENT;
 use crate::state::State;
 use fs_types::{Caps, ClientId, Ino};
 use messages::MdsHealthMetric;
@@ -57,7 +58,9 @@ impl State {
         self.request_health(now, &mut metrics);
         let (stats, limits) = (self.store.stats(), &self.settings.store);
         if stats.cache_bytes / 3 * 2 > limits.cache_bytes {
-            let (used, limit, caps) = (stats.cache_bytes >> 20, limits.cache_bytes >> 20, self.caps.len());
+            let in_mib = |counted: u64| (counted / COUNTED_PERCENT * 100 + (1 << 19)) >> 20;
+            let (used, limit, caps) =
+                (in_mib(stats.cache_bytes), in_mib(limits.cache_bytes), self.caps.len());
             let text = format!("MDS cache is too large ({used} MiB/{limit} MiB); clients hold {caps} caps");
             metrics.push(warning(CACHE_OVERSIZED, text));
         }

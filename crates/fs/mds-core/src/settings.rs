@@ -3,6 +3,10 @@
 use mds_store::Limits;
 use std::time::Duration;
 
+/// The percentage of `mds_cache_memory_limit` that the cache may count. The allocator's rounding and its
+/// partly used pages take the rest.
+pub(crate) const COUNTED_PERCENT: u64 = 80;
+
 /// The limits and timeouts of a rank. Those of sessions are in the file system's map.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -135,7 +139,7 @@ impl Settings {
             "mds_alternate_name_max" => self.alternate_name_max = any_number()?,
             "mds_bal_fragment_size_max" => self.fragment_size_max = any_number()?,
             "mds_bal_split_size" => self.store.split_size = number()?,
-            "mds_cache_memory_limit" => self.store.cache_bytes = number()?,
+            "mds_cache_memory_limit" => self.store.cache_bytes = number()? / 100 * COUNTED_PERCENT,
             "mds_cap_revoke_eviction_timeout" => self.revoke_timeout = seconds()?,
             "mds_client_prealloc_inos" => self.store.preallocated_inos = number()?,
             "mds_dir_max_entries" => self.dir_max_entries = any_number()?,
