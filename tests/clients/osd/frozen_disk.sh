@@ -70,7 +70,8 @@ same "$(grep -c "has stalled" "$D/log/osd.1.log" || :)" 0 "stalls of osd.1"
 
 say "all disks freeze"
 freeze journal.{0,1,2}
-wait_until $((60 * PATIENCE)) "health does not name all" health_says "3 OSDs have disks that do not answer"
+# An idle OSD writes first when the map of the others' stalls comes, so it stalls one deadline after them.
+wait_until $((120 * PATIENCE)) "health does not name all" health_says "3 OSDs have disks that do not answer"
 health_says "it is up, since nodown or mon_osd_min_up_ratio holds" || die "all OSDs are down"
 thaw journal.{0,1,2}
 wait_for_writes $((60 * PATIENCE))
