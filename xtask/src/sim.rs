@@ -51,13 +51,8 @@ fn has_many_seeds(args: &[String]) -> bool {
     !args.windows(2).any(is_few) && !args.iter().any(|arg| arg == "--help")
 }
 
-/// Builds the simulations optimized, but with the assertions and overflow checks of the dev profile.
 fn build_optimized() -> anyhow::Result<PathBuf> {
     let mut args = vec!["build", "--locked", "--profile", "sim"];
-    for setting in ["profile.sim.inherits='dev'", "profile.sim.opt-level=2", "profile.sim.incremental=false"]
-    {
-        args.extend(["--config", setting]);
-    }
     args.extend(["sim", "fs-sim", "s3-sim"].into_iter().flat_map(|package| ["--package", package]));
     run("cargo", &args)?;
     Ok(Profile::Dev.dir().with_file_name("sim"))

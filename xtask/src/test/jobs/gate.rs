@@ -1,6 +1,6 @@
 //! The jobs of the gate.
 
-use super::{Job, PROGRAM, build, build_dev, build_dist, packages, seeds};
+use super::job::{Job, PROGRAM, build, build_dev, build_dist, packages, seeds};
 use crate::{releases, util};
 use anyhow::Context;
 use std::time::Duration;

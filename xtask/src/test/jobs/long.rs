@@ -1,8 +1,9 @@
 //! The jobs of the long tier.
 
-use super::{
-    Job, PROGRAM, STORIES, Tier, build, build_dev, build_dist, packages, rows_of, script, seeds, torture,
+use super::job::{
+    Job, PROGRAM, Tier, build, build_dev, build_dist, packages, rows_of, script, seeds, torture,
 };
+use crate::test::scripts::STORIES;
 use crate::util;
 
 fn story(&(name, seconds): &(&str, u32)) -> Job {
@@ -60,8 +61,8 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
             .reading("tests/bench/cloud.py"),
         Job::new("guest", "cloud", "xtask guest", 20, 1.0).running("").shipped().with_guests(),
         Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).of_crates("fuzz").built(),
-        sim("sim", "--seeds 500", 500),
-        sim("sim-erasure", "--erasure --seeds 500", 900),
+        sim("sim", "--seeds 500", 400),
+        sim("sim-erasure", "--erasure --seeds 500", 600),
         sim("sim-undo", "--inject undo-forgets-data", 60),
         sim("sim-shard-log", "--inject longest-shard-log-wins", 60),
         sim("sim-delta", "--inject delta-forgets-old-data", 20),
@@ -71,8 +72,8 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         tests("sim-planted", "osd", "testing/sim", "xtask test sim -- --ignored", 100),
         tests("sim-pg", "osd", "osd/pg", "xtask test pg -- --include-ignored", 100),
         tests("sim-store", "osd", "osd/store-core", "xtask test store-core", 60),
-        seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 400).built(),
-        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 330).built(),
+        seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 60).built(),
+        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 50).built(),
         seeds("sim-s3-planted", "gateway", "testing/s3-sim", "xtask sim --s3 --inject all", 30).built(),
         tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 20),
         seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),

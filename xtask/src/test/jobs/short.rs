@@ -1,6 +1,6 @@
 //! The jobs of the short tier.
 
-use super::{Job, PROGRAM, Tier, build, build_dev, packages, rows_of, script, seeds, torture};
+use super::job::{Job, PROGRAM, Tier, build, build_dev, packages, rows_of, script, seeds, torture};
 use crate::util;
 
 /// Folders of `crates`, or crates outside it, with the seconds and cores of their unit tests.
