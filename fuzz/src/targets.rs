@@ -344,7 +344,6 @@ fn superblock(data: &[u8]) {
 mod tests {
     use super::*;
 
-    /// A repair that went stale would make a target shallow without anyone noticing.
     #[test]
     fn names_are_unique() {
         let mut names: Vec<_> = ALL.iter().map(|t| t.name).collect();
