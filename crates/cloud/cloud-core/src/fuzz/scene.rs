@@ -15,9 +15,10 @@ use cloud_state::service::May;
 use cloud_state::{Ceph, Done, Options, State, Work};
 use host_state::{BalancerReport, Seen, Told, Wanted};
 use http_core::{Answer, Found, Method, Request, find};
-use replica::{Effect, Event, Machine, QuorumInfo, Stored};
+use replica::{Batch, Effect, Event, Machine, QuorumInfo, Stored};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::LazyLock;
 use std::time::Duration;
 use types::Utime;
 
@@ -43,6 +44,15 @@ pub(super) fn cloud() -> Cloud {
 fn first_keys() -> Stored {
     let first = First { now: NOW, dice: [5; 32], password: "p".into(), region: "RegionOne".into() };
     Cloud::first(&[1; 32], &first)
+}
+
+fn apply(batch: &Batch, keys: &mut Stored) {
+    for (key, value) in &batch.changes {
+        match value {
+            Some(value) => keys.insert(key.clone(), value.clone()),
+            None => keys.remove(key),
+        };
+    }
 }
 
 fn lines(text: &str) -> impl Iterator<Item = &str> {
@@ -79,6 +89,8 @@ fn content() -> Content {
 #[derive(Debug)]
 pub struct Scene {
     cloud: Cloud,
+    /// What is committed, in the scene that was furnished itself.
+    keys: Option<Stored>,
     /// Ids by `$name` and `^name`. Tokens by the names of their users.
     pub names: BTreeMap<String, String>,
     /// The host makes each wish true at once.
@@ -90,16 +102,25 @@ pub struct Scene {
     count: u64,
 }
 
+/// The keys, names and count of a furnished scene. Furnishing takes longer than most tests, and a [`State`]
+/// cannot leave its thread.
+static FURNISHED: LazyLock<(Stored, BTreeMap<String, String>, u64)> = LazyLock::new(|| {
+    let scene = Scene::furnish(first_keys()).with_namespace();
+    (scene.keys.unwrap_or_default(), scene.names, scene.count)
+});
+
 impl Default for Scene {
     fn default() -> Scene {
-        thread_local!(static FIRST: Scene = Scene::furnish(cloud()).with_namespace());
-        FIRST.with(|first| Scene {
-            cloud: serving(Stored::new()).with_state(first.state().clone()),
-            names: first.names.clone(),
+        thread_local!(static LOADED: Cloud = serving(FURNISHED.0.clone()));
+        Scene {
+            cloud: serving(Stored::new()).with_state(LOADED.with(|cloud| cloud.state().clone())),
+            keys: None,
+            names: FURNISHED.1.clone(),
+            has_agent: true,
             disk_orders: Vec::new(),
             refusal: None,
-            ..*first
-        })
+            count: FURNISHED.2,
+        }
     }
 }
 
@@ -108,7 +129,7 @@ impl Scene {
     pub fn at_first_level() -> Scene {
         let mut keys = first_keys();
         keys.remove(replica::level::KEY);
-        Scene::furnish(serving(keys))
+        Scene::furnish(keys)
     }
 
     /// Metadata definitions, which format level 1 cannot hold.
@@ -126,9 +147,10 @@ impl Scene {
         Scene { cloud: serving_with(Stored::new(), options).with_state(self.state().clone()), ..self }
     }
 
-    fn furnish(cloud: Cloud) -> Scene {
+    fn furnish(keys: Stored) -> Scene {
         let mut s = Scene {
-            cloud,
+            cloud: serving(keys.clone()),
+            keys: Some(keys),
             names: BTreeMap::new(),
             has_agent: false,
             disk_orders: Vec::new(),
@@ -269,7 +291,8 @@ impl Scene {
     fn request(&self, user: &str, line: &str) -> Request {
         let mut line = line.to_owned();
         // (Backwards: `$spare` is the beginning of `$spare-port`.)
-        for (name, id) in self.names.iter().rev().filter(|(name, _)| name.starts_with(['$', '^'])) {
+        let signs: Vec<char> = ['$', '^'].into_iter().filter(|sign| line.contains(*sign)).collect();
+        for (name, id) in self.names.iter().rev().filter(|(name, _)| name.starts_with(&signs[..])) {
             if line.contains(name) {
                 line = line.replace(name, id);
             }
@@ -323,7 +346,12 @@ impl Scene {
         while let Some(event) = events.pop_front() {
             for effect in self.cloud.handle(now, event) {
                 match effect {
-                    Effect::Propose(p) => events.push_back(Event::Committed(p)),
+                    Effect::Propose(p) => {
+                        if let Some(keys) = &mut self.keys {
+                            apply(&p.batch, keys);
+                        }
+                        events.push_back(Event::Committed(p));
+                    }
                     Effect::Own(CloudEffect::Resume) => events.push_back(Event::Own(CloudEvent::Resume)),
                     Effect::Own(CloudEffect::Answer(number, a)) if number == self.count => answer = a,
                     Effect::Own(CloudEffect::Work(number, work)) => {
