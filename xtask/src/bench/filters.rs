@@ -58,10 +58,11 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     for (change, name) in CHANGES {
         let [few, many] = figures(&output, change)?;
         text += &format!("| {name} | {few:.1} | {many:.1} |\n");
+        let kind = if change == "add_port" { "a new port" } else { "one change" };
         checks.push(Check {
             name: format!("{name}: many ports against few"),
             measured: Some(many / few),
-            floor: Some(floors::of("filters: one change, 500 ports against 10")),
+            floor: Some(floors::of(&format!("filters: {kind}, 500 ports against 10"))),
             aim: None,
         });
     }

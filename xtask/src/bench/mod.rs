@@ -19,6 +19,7 @@ mod recovery;
 mod runs;
 pub mod s3;
 mod scripted;
+mod short_tier;
 mod verdict;
 
 use crate::build::{self, Profile};
@@ -377,6 +378,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     if util::take_flag(&mut args, "--recovery") {
         return recovery::task(args);
+    }
+    if util::take_flag(&mut args, "--short-tier") {
+        return short_tier::task(&args);
     }
     let seconds: u64 =
         util::take_value(&mut args, "--seconds")?.map_or(Ok(4), |s| s.parse()).context(USAGE)?;

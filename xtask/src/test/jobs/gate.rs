@@ -1,6 +1,6 @@
 //! The jobs of the gate.
 
-use super::job::{Job, PROGRAM, build, build_dev, build_dist, packages, seeds};
+use super::job::{Job, PROGRAM, Tier, build, build_dev, build_dist, packages, seeds};
 use crate::{releases, util};
 use anyhow::Context;
 use std::time::Duration;
@@ -10,6 +10,7 @@ type Bench = (&'static str, &'static str, &'static str, u32, &'static [&'static 
 
 const BENCH_FOLDERS: [&str; 2] = ["xtask/src/bench", "tests/bench"];
 const BESIDE_LAST: Bench = ("last-release", "osd", "--parts paired,cold --only loligo", 1200, &["paired"]);
+const SHORT_TIER: Bench = ("short-tier", "tools", "--short-tier", 3400, &["short_tier"]);
 const BENCHES: &[Bench] = &[
     ("stock", "osd", "--parts clusters,libraries,cold", 1500, &[]),
     ("hard-disk", "osd", "--parts hdd,hdd-ssd", 2200, &["hard_disk"]),
@@ -27,7 +28,7 @@ const BENCHES: &[Bench] = &[
 fn bench(&(name, subjects, flags, seconds, _): &Bench) -> anyhow::Result<Job> {
     let subject = subjects.split(' ').next().unwrap_or_default();
     let mut job = Job::new(&format!("bench/{name}"), subject, &format!("xtask bench {flags}"), seconds, 2.0);
-    let others = BENCHES.iter().chain([&BESIDE_LAST]).filter(|other| other.0 != name);
+    let others = BENCHES.iter().chain([&BESIDE_LAST, &SHORT_TIER]).filter(|other| other.0 != name);
     let foreign: Vec<&str> = others.flat_map(|other| other.4).copied().collect();
     for folder in BENCH_FOLDERS {
         for entry in std::fs::read_dir(util::root().join(folder))? {
@@ -60,6 +61,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         more_seeds("sim", "", 1500),
         more_seeds("sim-erasure", "--erasure ", 2700),
         bench(&BESIDE_LAST)?.args(&["--baseline", &last.number]).after(&["build-baseline"]),
+        bench(&SHORT_TIER)?.of_crates("").reading("tests/clients").reading(&Tier::Short.source()),
         Job::new("soak", "tools", "xtask soak", 4000, 2.0)
             .running(PROGRAM)
             .reading("tests/deploy/stories/soak.py")

@@ -1,0 +1,82 @@
+//! `cargo xtask bench --short-tier`: the CPU time of `.ci/run` in a clean clone, beside the last release's.
+//!
+//! It counts the whole machine's time, so that daemons which leave their parents count, too.
+
+use super::floors;
+use super::verdict::{self, Check};
+use crate::page::{DOC, into_page, machine};
+use crate::{git, releases, util};
+use anyhow::{Context, ensure};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{env, fs};
+
+const LIMIT: Duration = Duration::from_secs(2 * 3600);
+/// Outside the checkout, whose `.cargo` would count in a clone below it.
+const CLONE: &str = "/var/tmp/loligo-clone";
+/// The beginnings of variables that would choose another profile, or skip a build.
+const NOT_INHERITED: [&str; 4] = ["LOLIGO_", "PATIENCE", "CARGO_INCREMENTAL", "CARGO_TARGET_DIR"];
+
+/// The minutes in which any processor worked, by the first line of `/proc/stat`.
+fn busy_minutes(stat: &str) -> anyhow::Result<f64> {
+    let fields = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
+    let ticks = fields.map(str::parse).collect::<Result<Vec<f64>, _>>()?;
+    let [user, nice, system, _idle, _iowait, irq, softirq, ..] = ticks[..] else {
+        anyhow::bail!("/proc/stat has too few fields")
+    };
+    Ok((user + nice + system + irq + softirq) / 100.0 / 60.0)
+}
+
+/// The minutes and the CPU minutes of a commit's tier, which must pass.
+fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
+    let busy = || busy_minutes(&fs::read_to_string("/proc/stat")?);
+    let log = util::root().join(format!("target/test/short-tier-{commit}.log"));
+    fs::create_dir_all("target/test")?;
+    fs::write(&log, "")?;
+    if Path::new(CLONE).exists() {
+        fs::remove_dir_all(CLONE)?;
+    }
+    git::output(&["clone", "--quiet", "--no-checkout", ".", CLONE])?;
+    git::output(&["-C", CLONE, "checkout", "--quiet", commit])?;
+    let mut run = Command::new(format!("{CLONE}/.ci/run"));
+    for (name, _) in env::vars().filter(|(name, _)| NOT_INHERITED.iter().any(|n| name.starts_with(n))) {
+        run.env_remove(name);
+    }
+    let (start, before) = (Instant::now(), busy()?);
+    util::with_heartbeat(&format!("testing {commit}"), || util::run_logged(run, &log, LIMIT))?;
+    let figures = [start.elapsed().as_secs_f64() / 60.0, busy()? - before];
+    fs::remove_dir_all(CLONE)?;
+    Ok(figures)
+}
+
+/// The task.
+pub fn task(args: &[String]) -> anyhow::Result<()> {
+    ensure!(args.is_empty(), "usage: cargo xtask bench --short-tier");
+    let last = releases::find("last")?.context("there is no release")?;
+    let (ours, theirs) = (measure(&git::head()?)?, measure(&last.commit)?);
+    let mut text = format!("Measured on {}.\n\n| | minutes | CPU minutes |\n|---|---|---|\n", machine());
+    for (name, [wall, cpu]) in [(last.number.as_str(), theirs), ("today", ours)] {
+        text += &format!("| {name} | {wall:.1} | {cpu:.1} |\n");
+    }
+    let checks = [Check {
+        name: format!("CPU time, times {}'s", last.number),
+        measured: Some(ours[1] / theirs[1]),
+        floor: Some(floors::of("short tier: CPU, times the last release's")),
+        aim: None,
+    }];
+    text += &verdict::table(&checks);
+    println!("{text}");
+    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --short-tier", &text))?;
+    verdict::ensure_floors(&checks)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn waiting_and_stolen_time_is_not_work() {
+        let stat = "cpu  6000 3000 1500 99999 777 600 900 555 0 0\ncpu0 1 1 1 1 1 1 1 1 0 0\n";
+        assert_eq!(super::busy_minutes(stat).unwrap(), 2.0);
+        assert!(super::busy_minutes("cpu 1 2\n").is_err());
+    }
+}
