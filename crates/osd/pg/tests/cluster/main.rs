@@ -118,7 +118,6 @@ fn wild_weather() {
 #[ignore = "the long tier runs it"]
 fn planted_bugs_are_seen() {
     use pg::Planted::*;
-    std::panic::set_hook(Box::new(|_| {})); // hundreds of expected panics
     let mut unseen = Vec::new();
     for bug in [
         AnswerBeforeAll,

@@ -71,11 +71,12 @@ fn reads_go_round_damaged_shards_and_wait_for_the_device() {
     }
 }
 
+/// `DeltaForgetsOldData` needs overwrites, which these clients do not make: the job `sim-delta` finds it.
 #[test]
 #[ignore = "the long tier runs it"]
 fn planted_bugs_of_shards_are_seen() {
     use Planted::*;
-    for bug in [NoUndo, UndoDroppedEarly, UndoForgetsData, LongestShardLogWins, DeltaForgetsOldData] {
+    for bug in [NoUndo, UndoDroppedEarly, UndoForgetsData, LongestShardLogWins] {
         let fails = |seed: &u64| {
             std::panic::catch_unwind(|| Sim::new(*seed, Opts { planted: Some(bug), ..opts(*seed) }).run())
                 .is_err()
