@@ -131,7 +131,8 @@ class Disk:
     def __init__(self, file, size):
         if self.can_hang and file.name in DISKS:
             self.folder = f"{file}.d"
-            sh(f"truncate -s 5G {file}; mkfs.xfs -q {file}; mkdir {self.folder}; mount -o loop {file} {self.folder}")
+            # Without `discard`, space that an OSD has freed would stay in the lab's memory.
+            sh(f"truncate -s 5G {file}; mkfs.xfs -q {file}; mkdir {self.folder}; mount -o loop,discard {file} {self.folder}")
             file = f"{self.folder}/disk"
         self.node = sh(f"truncate -s {size} {file}; losetup -fP --show {file}")
         self.held, self.name = open(self.node), Path(self.node).name

@@ -62,6 +62,7 @@ def a_disk_is_replaced(site, dice):
     yield f"osd.{number}"
     site.admin(f"ceph-deploy --yes osd replace {number} {host.name}:{site.spares[host.name]}")
     site.admin(f"ceph-deploy disk zap {host.name}:{old}")
+    sh(f"blkdiscard --force {host.disks[old].node}")
     site.spares[host.name] = old
 
 

@@ -145,7 +145,10 @@ def soak(site):
             print(f"  {began - start:5.0f} s  {fault.__name__.replace('_', ' ')} for {length} s: {victim}", flush=True)
             time.sleep(length)
         await_recovery(site, running)
+        room = shutil.disk_usage(WORK)
+        assert room.free > 2**30, f"the lab's memory, which holds all disks, is nearly full: {room}"
 
+    print(f"  the lab holds {shutil.disk_usage(WORK).used >> 20} MiB")
     for load in running:
         load.finish()
         print(f"  {load.name:18} {load.rounds:6} rounds {load.errors:4} errors, longest pause {load.longest_pause:.0f} s")
