@@ -2,6 +2,8 @@
 # Words that programs look for in answers (ceph-csi, Rook, Proxmox, Ansible, OpenStack, Nagios), and daemons that register with the manager.
 # needs-stock-daemons
 . "$(dirname "$0")/lib.sh"
+reported() { [ "$(ceph pg dump osds --format json 2>/dev/null | json 'len(d["osd_stats"])')" -gt 0 ]; }
+wait_until 30 "an OSD has reported" reported
 say "every answer has the words that somebody looks for"
 /usr/bin/python3 "$(dirname "$0")/z_words.py" "$(dirname "$0")/../../crates/mon/mon-core/tests/golden/words.tsv" || die "words are missing"
 say "rbd-mirror with the rights that its manual gives it is seen, and gone when it ends"
