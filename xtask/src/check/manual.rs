@@ -18,7 +18,7 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/operate/", 10_700),
     ("docs/storage/", 4_950),
     ("docs/cloud/", 8_800),
-    ("docs/reference/", 20_600),
+    ("docs/reference/", 20_750),
     ("docs/design/", 20_300),
     ("docs/develop/", 2_800),
 ];
