@@ -189,10 +189,10 @@ class Cloud:
     def log_in(self):
         self.api = Api(self.admin)
 
-    def await_agents(self):
+    def await_agents(self, seconds=120):
         wanted = ["up" for host in self.hosts.values() if host.is_compute]
         path = "/compute/v2.1/os-services"
-        until("all agents are up", lambda: [service["state"] for service in self.api("GET", path)["services"]] == wanted)
+        until("all agents are up", lambda: [service["state"] for service in self.api("GET", path)["services"]] == wanted, seconds)
 
     def openstack(self, line):
         """The output of stock's client."""

@@ -41,14 +41,17 @@ class Growth(threading.Thread):
             for key, figure in largest.items():
                 self.samples[key][quarter].append(figure)
             time.sleep(2)
+        for (unit, name), medians in self.medians().items():
+            print(f"  {unit:18} {name:12}", *(f"{median:6.0f}" for median in medians), flush=True)
+
+    def medians(self):
+        return {key: [statistics.median(quarter or [0]) for quarter in self.samples[key]] for key in sorted(self.samples)}
 
     def check(self):
         """The last quarter's median is held against the larger one of the two before it."""
         self.join()
         grown = []
-        for (unit, name), quarters in sorted(self.samples.items()):
-            medians = [statistics.median(quarter or [0]) for quarter in quarters]
-            print(f"  {unit:18} {name:12}", *(f"{median:6.0f}" for median in medians), flush=True)
+        for (unit, name), medians in self.medians().items():
             if medians[3] > 1.1 * max(medians[1:3]) + SLACK[name]:
                 grown.append(f"{unit}'s {name}")
         assert {"ceph-osd", "ceph-mon", "loligo-cloud"} <= {unit for unit, _ in self.samples}, "daemons were not measured"

@@ -114,7 +114,8 @@ def await_recovery(site, running):
         raise AssertionError(f"{e}: {stalled()}") from None
     # A token lasts an hour.
     site.log_in()
-    site.await_agents()
+    # A host that was fenced meanwhile counts as down for 130 s after its return.
+    site.await_agents(300)
 
 
 def check_backups(site, volumes):
