@@ -87,13 +87,15 @@ def csi():
     unflushed = client.open(f"{root}/unflushed", os.O_WRONLY | os.O_CREAT, 0o644)
     client.write(unflushed, b"before", 0)
     fs("subvolume snapshot create", snap_name="s", **pv)
+    # The writer learns of it by a message, which comes before this request's reply.
+    base, data = root.rsplit("/", 1)
+    client.stat(f"{base}/.snap/s")
     client.write(unflushed, b"and after", 0)
     client.unlink(f"{root}/a/sparse")
     fs("subvolume snapshot clone", snap_name="s", target_sub_name="copy", target_group_name="csi", **pv)
     await_clone("copy", **CSI)
     client.close(unflushed)
 
-    base, data = root.rsplit("/", 1)
     snapshot = tree(client, f"{base}/.snap/s/{data}")
     info = fs("subvolume info", sub_name="copy", **CSI)
     copy = tree(client, info["path"])
