@@ -102,6 +102,9 @@ as_tenant rm --no-progress "$P/tenant/mine"
 our_rados -p "$P-snaps" mksnap s >/dev/null
 expect_fail 22 'self-managed' our_rbd create --size 1M "$P-snaps/image"
 
+say "a connection that has ended leaves nothing behind"
+our_python "$P" <"$(dirname "$0")/reconnects.py"
+
 say "images leave a full pool"
 our_rbd snap create --no-progress "$P/copy@s"
 our_rbd snap protect "$P/copy@s"

@@ -110,6 +110,8 @@ pub async fn serve(mut daemon: Daemon, number: i32) -> anyhow::Result<()> {
     drop(open);
     tracing::info!("osd.{number} stops: {}", stopped.reason);
     shell.close(CLOSE);
+    // Its drop would wait for the store's threads, whose disk may hang.
+    std::mem::forget(shell);
     if stopped.failed {
         bail!("{}", stopped.reason);
     }

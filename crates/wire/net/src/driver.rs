@@ -8,7 +8,7 @@
 use crate::low_water::{Arrival, LowWater};
 use crate::shared::{MsgrInner, Sock};
 use crate::spares::Spares;
-use crate::{AcceptInfo, Connection, MsgHold};
+use crate::{AcceptInfo, Connection, Dispatcher, MsgHold};
 use bytes::{Buf, BufMut, BytesMut};
 use msgr::{Event, MsgrError, OutBuf, SessionId, TransportId};
 use std::io::{ErrorKind, IoSlice};
@@ -208,6 +208,8 @@ fn own_buffer(spares: &Spares, begun: &[u8], need: usize, data_at: usize) -> Byt
 /// Drains events, calling the dispatcher. Not entered twice: what callbacks cause is drained by the loop that
 /// called them.
 pub(crate) fn pump(m: &Rc<MsgrInner>) {
+    // A handle of its own, since a callback may shut the messenger down.
+    let Some(dispatcher) = m.dispatcher.borrow().clone() else { return };
     if m.pumping.replace(true) {
         return;
     }
@@ -219,14 +221,14 @@ pub(crate) fn pump(m: &Rc<MsgrInner>) {
                 break;
             }
             // It may send, connect or close in turn.
-            m.dispatcher.on_batch_end();
+            dispatcher.on_batch_end();
             continue;
         };
-        if m.down.get() {
+        if m.dispatcher.borrow().is_none() {
             break;
         }
         any = true;
-        handle(m, event);
+        handle(m, &*dispatcher, event);
     }
     m.pumping.set(false);
     // A callback may have started something with a deadline before the one that the background task waits
@@ -263,7 +265,7 @@ fn refreshed(m: &Rc<MsgrInner>, id: SessionId) -> Option<Connection> {
     Some(c.clone())
 }
 
-fn handle(m: &Rc<MsgrInner>, event: Event) {
+fn handle(m: &Rc<MsgrInner>, dispatcher: &dyn Dispatcher, event: Event) {
     match event {
         Event::Message(id, msg) => {
             let Some(c) = conn(m, id) else { return };
@@ -271,29 +273,29 @@ fn handle(m: &Rc<MsgrInner>, event: Event) {
             c.learn_name(msg.src);
             m.count(|n| n.messages_in += 1);
             let hold = if c.0.throttled.get() { m.throttle.hold(msg.len() as u64) } else { MsgHold::none() };
-            m.dispatcher.on_message(&c, msg, hold);
+            dispatcher.on_message(&c, msg, hold);
         }
         Event::Open { transport, addr } => open(m, transport, addr),
         Event::Close { transport, rest, why } => close(m, transport, rest, &why),
         Event::NeedServerAuth { transport, peer_type, from, is_v1 } => {
             let info = AcceptInfo { peer_type, from, is_v1, conn_id: transport };
-            let auth = m.dispatcher.server_auth(&info);
+            let auth = dispatcher.server_auth(&info);
             m.ep.borrow_mut().provide_server_auth(m.now(), transport, auth);
             m.resumed.set(true);
         }
         Event::NeedClientAuth { transport, peer_type, peer } => {
-            let auth = m.dispatcher.client_auth(peer_type, &peer);
+            let auth = dispatcher.client_auth(peer_type, &peer);
             m.ep.borrow_mut().provide_client_auth(m.now(), transport, auth);
             m.resumed.set(true);
         }
         Event::Connected(id) => {
             if let Some(c) = refreshed(m, id) {
-                m.dispatcher.on_connect(&c);
+                dispatcher.on_connect(&c);
             }
         }
         Event::Accepted(id) => {
             if let Some(c) = refreshed(m, id) {
-                m.dispatcher.on_accept(&c);
+                dispatcher.on_accept(&c);
             }
         }
         Event::Resumed(id) => drop(refreshed(m, id)),
@@ -302,17 +304,17 @@ fn handle(m: &Rc<MsgrInner>, event: Event) {
             if let Some(c) = c {
                 tracing::debug!(conn = ?c, %why, "session ended");
                 c.0.closed.set(true);
-                m.dispatcher.on_reset(&c);
+                dispatcher.on_reset(&c);
             }
         }
         Event::RemoteReset(id) => {
             if let Some(c) = conn(m, id) {
-                m.dispatcher.on_remote_reset(&c);
+                dispatcher.on_remote_reset(&c);
             }
         }
         Event::Refused(id) => {
             if let Some(c) = conn(m, id) {
-                m.dispatcher.on_refused(&c);
+                dispatcher.on_refused(&c);
             }
         }
         Event::KeepaliveAck(id, stamp) => {

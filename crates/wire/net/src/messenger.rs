@@ -30,7 +30,7 @@ impl Messenger {
         let random = || getrandom::u64().expect("the system has random numbers");
         Messenger(Rc::new(MsgrInner {
             ep: RefCell::new(Endpoint::new(cfg.endpoint(), Box::new(random))),
-            dispatcher,
+            dispatcher: RefCell::new(Some(dispatcher)),
             conns: RefCell::new(BTreeMap::new()),
             socks: RefCell::new(BTreeMap::new()),
             throttle: Throttle::new(cfg.throttle_bytes_max, cfg.throttle_messages_max),
@@ -41,7 +41,6 @@ impl Messenger {
             spares: Rc::default(),
             pumping: Cell::new(false),
             resumed: Cell::new(false),
-            down: Cell::new(false),
             kicked: Cell::new(false),
             held: Cell::new(false),
             armed: Cell::new(None),
@@ -177,17 +176,17 @@ impl Messenger {
     pub fn stats(&self) -> MessengerStats {
         self.0.stats.get()
     }
-    /// Ends sessions, closes listeners and stops all tasks; no callback follows.
+    /// Ends sessions, closes listeners, stops all tasks and drops the dispatcher; no callback follows.
     pub fn shutdown(&self) {
         self.mark_down_all();
         driver::close_all(&self.0);
-        self.0.down.set(true);
         for t in self.0.tasks.borrow_mut().drain(..) {
             t.abort();
         }
         for (_, s) in std::mem::take(&mut *self.0.socks.borrow_mut()) {
             s.task.abort();
         }
+        self.0.dispatcher.take();
     }
 }
 

@@ -44,7 +44,8 @@ pub(crate) struct Sock {
 /// See the module's documentation.
 pub(crate) struct MsgrInner {
     pub(crate) ep: RefCell<Endpoint>,
-    pub(crate) dispatcher: Rc<dyn Dispatcher>,
+    /// `None` once it is shut down.
+    pub(crate) dispatcher: RefCell<Option<Rc<dyn Dispatcher>>>,
     pub(crate) conns: RefCell<BTreeMap<SessionId, Connection>>,
     pub(crate) socks: RefCell<BTreeMap<TransportId, Sock>>,
     pub(crate) throttle: Rc<Throttle>,
@@ -55,7 +56,6 @@ pub(crate) struct MsgrInner {
     pub(crate) spares: Rc<Spares>,
     pub(crate) pumping: Cell<bool>,
     pub(crate) resumed: Cell<bool>,
-    pub(crate) down: Cell<bool>,
     pub(crate) kicked: Cell<bool>,
     /// The owner gathers sends and flushes them itself.
     pub(crate) held: Cell<bool>,

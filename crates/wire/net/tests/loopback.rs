@@ -167,6 +167,19 @@ fn the_server_knows_its_clients_and_hears_of_their_end() {
 }
 
 #[test]
+fn a_shutdown_drops_the_dispatcher() {
+    run(async {
+        let (_s, sm, addrs) = server(EntityType::OSD);
+        let (c, cm) = client();
+        cm.connect(EntityType::OSD, &addrs).send(msg(1, 0));
+        c.until(|c| c.got.borrow().len() == 1).await;
+        cm.shutdown();
+        assert_eq!(Rc::strong_count(&c), 1);
+        sm.shutdown();
+    });
+}
+
+#[test]
 fn refused_connections_are_told() {
     run(async {
         let (c, cm) = client();
