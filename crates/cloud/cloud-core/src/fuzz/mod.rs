@@ -43,8 +43,12 @@ pub fn fuzz_request(data: &[u8]) {
     let mut scene = Scene::default();
     for line in String::from_utf8_lossy(data).lines().take(3) {
         for user in ["member", "admin"] {
-            let status = scene.ask(user, line).status;
-            assert!(matches!(status, 200..=499 | 501), "{line}: {status}");
+            let answer = scene.ask(user, line);
+            let status = answer.status;
+            // Neutron answers so when no VLAN is free.
+            let is_exhausted =
+                status == 503 && answer.value()["NeutronError"]["type"] == "NoNetworkAvailable";
+            assert!(matches!(status, 200..=499 | 501) || is_exhausted, "{line}: {status}");
             if status < 400 {
                 break;
             }

@@ -204,8 +204,6 @@ fn no_value_in_a_request_causes_a_panic() {
             }
         }
     }
-    // No VLAN is free for a network that names none. That is Neutron's 503, which `network_vlans` expects.
-    lines.retain(|line| !line.contains(r#""provider:physical_network":"k","provider:segmentation_id":null"#));
     let step = if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 53 };
     println!("{} requests", lines.len() / step);
     let panics = |line: &String| std::panic::catch_unwind(|| fuzz_request(line.as_bytes())).is_err();
