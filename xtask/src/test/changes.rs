@@ -10,8 +10,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Subjects that every program is made of.
-const FOUNDATIONS: [&str; 2] = ["crates/base", "crates/wire"];
+/// What every crate is made of, xtask too.
+const BASE: &str = "crates/base";
+/// What every subject of the program is made of. Simulations use only a part of it.
+const WIRE: &str = "crates/wire";
 
 /// Files that only the lints read, beside the pages.
 const LINTED_ONLY: [&str; 6] = [
@@ -87,9 +89,10 @@ impl Changes {
         inputs.iter().any(|input| {
             self.everything.is_some()
                 || match input {
-                    Input::Subject(name) => {
-                        self.sources.iter().any(|s| is_within(s, &format!("crates/{name}")))
-                    }
+                    Input::Subject(name) => self
+                        .sources
+                        .iter()
+                        .any(|s| is_within(s, WIRE) || is_within(s, &format!("crates/{name}"))),
                     Input::Crates(folder) => self.crates.iter().any(|c| is_within(c, folder)),
                     Input::Files(folder) => self.files.iter().any(|f| is_within(f, folder)),
                     Input::Tree => self.has_any,
@@ -219,7 +222,7 @@ impl Dependencies {
             let is_test = Path::new(path).starts_with(package.dir.join("tests"));
             let folders = if is_test { &mut changes.crates } else { &mut changes.sources };
             folders.insert(package.folder());
-            return is_test || package.name != "xtask" && !FOUNDATIONS.iter().any(|f| is_within(path, f));
+            return is_test || package.name != "xtask" && !is_within(path, BASE);
         }
         if LINTED_ONLY.iter().any(|place| is_within(path, place)) {
             return true;
@@ -275,6 +278,12 @@ mod tests {
     }
 
     #[test]
+    fn the_wire_touches_its_dependents_and_all_that_run_the_program() {
+        let touched = ["unit/wire", "unit/client", "r_rados", "o_servers", "soak", "bench/filters"];
+        check("crates/wire/net/src/lib.rs", &touched, &["sim", "sim-fs", "advisories"]);
+    }
+
+    #[test]
     fn a_crates_tests_touch_nothing_that_runs_the_program() {
         check("crates/osd/pg/tests/export.rs", &["unit/osd", "sim-pg"], &["r_rados", "unit/testing"]);
         check("crates/base/crush/tests/edit.rs", &["unit/base"], &["r_rados", "unit/osd"]);
@@ -309,8 +318,8 @@ mod tests {
     }
 
     #[test]
-    fn foundations_and_unknown_paths_touch_everything() {
-        let paths = ["crates/base/denc/src/lib.rs", "crates/wire/net/Cargo.toml", "xtask/src/main.rs"];
+    fn the_base_and_unknown_paths_touch_everything() {
+        let paths = ["crates/base/denc/src/lib.rs", "crates/base/dice/Cargo.toml", "xtask/src/main.rs"];
         let unknown = ["Cargo.lock", "new/file", "crates/gone/src/lib.rs", "tests/clients/unnamed.bin"];
         for path in paths.iter().chain(&unknown).chain(&["tests/releases/0.1/xtask.txt"]) {
             assert_eq!(DEPENDENCIES.of(&[path.to_string()]).everything.as_deref(), Some(*path));
