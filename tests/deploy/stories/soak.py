@@ -31,6 +31,8 @@ keep = { last = 3 }
 POOLS = f"""
 # The lab's disks and processors are small and shared, which is not the cluster's doing.
 for code in MON_DISK_LOW MON_SLOW OSD_SLOW_DISK; do ceph health mute $code --sticky; done
+# At these loads, PGs would take hours to remember the default 3,000 requests, and their OSDs would grow until then.
+ceph config set osd osd_pg_log_dups_tracked 500
 ceph osd erasure-code-profile set narrow k=2 m=1
 ceph osd pool create coded 8 8 erasure narrow --autoscale-mode off; ceph osd pool set coded allow_ec_overwrites true
 ceph osd pool application enable coded rbd
