@@ -218,8 +218,8 @@ impl MonCore {
     pub fn is_serving(&self, now: Utime) -> bool {
         self.unserved_since.is_none_or(|t| now.since(t) < UNSERVED_MAX)
     }
-    /// True while messages are answered and forwarded.
-    pub(crate) fn can_serve(&self) -> bool {
+    /// True while it has all that any client was told, so that messages are answered and forwarded.
+    pub fn can_serve(&self) -> bool {
         self.readable && self.view.quorum.leader.is_some()
     }
     /// True while this monitor leads.

@@ -4,13 +4,15 @@
 //! The core runs inside an [`Ensemble`], which speaks to the other monitors and keeps the store; here is what
 //! clients and the process see of it. The manager's workers have threads of their own ([`mgr::Worker`]).
 
+mod login;
+
 use crate::counters::Counters;
 use anyhow::Context;
-use cephx::crypto::CryptoKey;
-use cephx::keyserver::{AuthConfig, EntityAuth, MonAuthDb, RotatingSecrets};
+use cephx::keyserver::{AuthConfig, MonAuthDb};
 use cephx::proto::AuthName;
 use cephx::{Env, MonAuthenticator, MonSecrets, ServiceClientAuth, ServiceServerAuth, V1MonLogin};
 use ensemble::{Ensemble, Host};
+use login::{Db, Login};
 use messages::{MAuth, MAuthReply, Message, kinds};
 use mgr::{Report, VolumeWorker, Worker};
 use mgr_core::rbd::Order;
@@ -60,44 +62,6 @@ pub struct Shell {
     volume_worker: RefCell<Option<VolumeWorker>>,
     /// For the workers' reports.
     reports: mpsc::UnboundedSender<Report>,
-}
-
-/// The core's auth database, for logins. They happen outside of the core's handling of an event.
-struct Db(Weak<Shell>);
-
-impl MonAuthDb for Db {
-    fn entity(&self, name: &AuthName) -> Option<EntityAuth> {
-        self.0.upgrade()?.core().auth().entity(name)
-    }
-    fn rotating(&self, service: u32) -> Option<RotatingSecrets> {
-        self.0.upgrade()?.core().auth().rotating(service)
-    }
-    fn new_global_id(&self) -> Option<u64> {
-        let shell = self.0.upgrade()?;
-        let id = shell.ensemble.machine_mut().new_global_id();
-        if id.is_none() && !shell.asks_for_ids.replace(true) {
-            // The messenger is in the middle of the login that wants one: what asking sends has to wait until
-            // it is not.
-            let shell = self.0.clone();
-            tokio::task::spawn_local(async move {
-                if let Some(shell) = shell.upgrade() {
-                    shell.asks_for_ids.set(false);
-                    shell.event(MonEvent::NeedGlobalIds);
-                }
-            });
-        }
-        id
-    }
-    fn pending_key_used(&self, name: &AuthName, key: &CryptoKey) {
-        let used = (name.to_string(), EntityAuth::proof_of_use(key));
-        // (As above.)
-        let shell = self.0.clone();
-        tokio::task::spawn_local(async move {
-            if let Some(shell) = shell.upgrade() {
-                shell.event(MonEvent::PendingKeyUsed(used));
-            }
-        });
-    }
 }
 
 impl Host<MonCore> for Shell {
@@ -418,8 +382,8 @@ impl Shell {
         } else {
             return;
         }
-        if reply.result == types::Errno::EAGAIN.negated() {
-            // There is no global id to give yet. A client would take any answer for a refusal of its key.
+        if self.login_result(reply.result) == Errno::EAGAIN.negated() {
+            // We are behind, or have no global id yet. A client would take any answer for a refusal of its key.
             self.close(id);
             return self.ensemble.event(Event::Closed(id));
         }
@@ -464,7 +428,8 @@ impl Dispatcher for Side {
                 let (env, cfg) = (self.shell.env.clone(), self.shell.auth_config.clone());
                 Box::new(ServiceServerAuth::new(EntityType::MGR, secrets, env, cfg))
             }
-            _ => Box::new(a.server_auth()),
+            _ if info.peer_type == EntityType::MON => Box::new(a.server_auth()),
+            _ => Box::new(Login { shell: Rc::downgrade(&self.shell), auth: a.server_auth() }),
         })
     }
     fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {

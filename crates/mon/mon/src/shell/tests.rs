@@ -1,9 +1,10 @@
-//! A follower whose global ids are used up: what it does while the messenger holds a login in its hands.
+//! Logins at a follower that is behind, or whose global ids are used up.
 
 use super::*;
 use cephx::env::testing::TestEnv;
 use ensemble::store;
 use mon_core::{MemberNews, MonConfig, Proposal, QuorumInfo};
+use msgr::auth::{METHOD_CEPHX, ServerStep};
 use replica::MemberConfig;
 use types::MonState;
 
@@ -98,4 +99,30 @@ fn a_follower_without_global_ids_asks_once_and_after_the_login() {
         assert_eq!([(); 3].map(|()| db.new_global_id()), [Some(9001), Some(9002), None]);
         shell.ensemble.close();
     });
+}
+
+#[test]
+fn a_follower_that_is_behind_refuses_no_login() {
+    let dir = tempfile::tempdir().unwrap();
+    let side = Side { shell: follower(dir.path()), role: Role::Mon };
+    let unknown_user = || {
+        let (peer_type, from) = (EntityType::CLIENT, ([127, 0, 0, 1], 1).into());
+        let mut login = side.server_auth(&AcceptInfo { peer_type, from, is_v1: false, conn_id: 1 }).unwrap();
+        let name = AuthName::new(peer_type, "new");
+        let request = denc::to_bytes(&(cephx::proto::MODE_MON, (name, 7u64)), denc::Features::ALL);
+        let challenge = login.handle_request(peer_type, METHOD_CEPHX, &[MODE_CRC], request);
+        assert!(matches!(challenge, ServerStep::More(_)), "{challenge:?}");
+        let proof = (cephx::proto::request::AUTH_SESSION_KEY, cephx::proto::CephXAuthenticate::default());
+        match login.handle_more(denc::to_bytes(&proof, denc::Features::ALL)) {
+            ServerStep::Bad { result, .. } => result,
+            step => panic!("{step:?}"),
+        }
+    };
+    assert_eq!(unknown_user(), Errno::EACCES.negated());
+    // Its log has an entry that it has not applied: perhaps this very user.
+    side.shell.ensemble.event(Event::Readable(false));
+    assert_eq!(unknown_user(), Errno::EAGAIN.negated());
+    side.shell.ensemble.event(Event::Readable(true));
+    assert_eq!(unknown_user(), Errno::EACCES.negated());
+    side.shell.ensemble.close();
 }

@@ -1,0 +1,77 @@
+//! What logins see of a monitor: its users, and whether it may refuse one.
+
+use super::Shell;
+use bytes::Bytes;
+use cephx::crypto::CryptoKey;
+use cephx::keyserver::{EntityAuth, MonAuthDb, RotatingSecrets};
+use cephx::proto::AuthName;
+use mon_core::MonEvent;
+use msgr::auth::{ServerAuth, ServerStep};
+use std::rc::Weak;
+use types::{EntityType, Errno};
+
+/// The core's auth database, for logins. They happen outside of the core's handling of an event.
+pub(super) struct Db(pub(super) Weak<Shell>);
+
+impl MonAuthDb for Db {
+    fn entity(&self, name: &AuthName) -> Option<EntityAuth> {
+        self.0.upgrade()?.core().auth().entity(name)
+    }
+    fn rotating(&self, service: u32) -> Option<RotatingSecrets> {
+        self.0.upgrade()?.core().auth().rotating(service)
+    }
+    fn new_global_id(&self) -> Option<u64> {
+        let shell = self.0.upgrade()?;
+        let id = shell.ensemble.machine_mut().new_global_id();
+        if id.is_none() && !shell.asks_for_ids.replace(true) {
+            // The messenger is in the middle of the login that wants one: what asking sends has to wait until
+            // it is not.
+            let shell = self.0.clone();
+            tokio::task::spawn_local(async move {
+                if let Some(shell) = shell.upgrade() {
+                    shell.asks_for_ids.set(false);
+                    shell.event(MonEvent::NeedGlobalIds);
+                }
+            });
+        }
+        id
+    }
+    fn pending_key_used(&self, name: &AuthName, key: &CryptoKey) {
+        let used = (name.to_string(), EntityAuth::proof_of_use(key));
+        // (As above.)
+        let shell = self.0.clone();
+        tokio::task::spawn_local(async move {
+            if let Some(shell) = shell.upgrade() {
+                shell.event(MonEvent::PendingKeyUsed(used));
+            }
+        });
+    }
+}
+
+impl Shell {
+    /// The result that a login gets. A monitor that is behind may lack a key that the leader has just given
+    /// out, and clients give up at a refusal. So it says `EAGAIN`, which ends the connection unanswered.
+    pub(super) fn login_result(&self, result: i32) -> i32 {
+        if result == 0 || self.core().can_serve() { result } else { Errno::EAGAIN.negated() }
+    }
+}
+
+/// A client's v2 login, whose refusals go through [`Shell::login_result`].
+pub(super) struct Login<A> {
+    pub(super) shell: Weak<Shell>,
+    pub(super) auth: A,
+}
+
+impl<A: ServerAuth> ServerAuth for Login<A> {
+    fn handle_request(&mut self, peer: EntityType, method: u32, modes: &[u32], payload: Bytes) -> ServerStep {
+        // A refusal here is about methods and modes, which no commit changes.
+        self.auth.handle_request(peer, method, modes, payload)
+    }
+    fn handle_more(&mut self, payload: Bytes) -> ServerStep {
+        let mut step = self.auth.handle_more(payload);
+        if let (ServerStep::Bad { result, .. }, Some(shell)) = (&mut step, self.shell.upgrade()) {
+            *result = shell.login_result(*result);
+        }
+        step
+    }
+}
