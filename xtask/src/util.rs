@@ -123,8 +123,8 @@ pub fn terminate(pid: u32) {
 pub fn free_ports(count: u16) -> anyhow::Result<u16> {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     // Below the range that the kernel hands out itself, so that a passing connection does not take one
-    // meanwhile.
-    let start = 20_000 + (std::process::id() % 9_000) as u16;
+    // meanwhile. Jobs that start together have neighbouring process ids, which the factor spreads.
+    let start = 20_000 + (std::process::id() * 61 % 9_000) as u16;
     let free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
     (0..1_000)
         .map(|_| start + GIVEN.fetch_add(count, Ordering::Relaxed))
