@@ -16,18 +16,25 @@ fn number(version: &str) -> &str {
     version.strip_suffix(".0").unwrap_or(version)
 }
 
-/// The verdicts that hold for this code, and a line for each job that has none.
+/// The verdicts that hold for this code, and a line for each job that has none. It prints the jobs that did not
+/// run again after a mend.
 fn review() -> anyhow::Result<(Vec<Verdict>, Vec<String>)> {
     jobs::ensure_all_have_rows()?;
     let mut verdicts = Verdicts::read()?;
-    let (mut holding, mut open) = (Vec::new(), Vec::new());
+    let (mut holding, mut open, mut spared) = (Vec::new(), Vec::new(), Vec::new());
     for tier in Tier::ALL {
         for job in jobs::of(tier)?.iter().filter(|job| !job.is_preparation()) {
             match verdicts.holding(tier, job) {
-                Ok(verdict) => holding.push(verdict),
+                Ok(verdict) => {
+                    spared.extend(verdicts.predates_a_mend(&verdict, job).then(|| job.name.clone()));
+                    holding.push(verdict);
+                }
                 Err(why) => open.push(format!("{:<6} {:<28} {why}", tier.name(), job.name)),
             }
         }
+    }
+    if !spared.is_empty() {
+        eprintln!("{} jobs passed before a mend that does not name them: {}", spared.len(), spared.join(" "));
     }
     Ok((holding, open))
 }

@@ -39,13 +39,14 @@ const NAMED_SOURCES: [&str; 9] = [
 ];
 
 /// Parts of `xtask/src` that decide when a job runs, never whether it passes.
-const BOOKKEEPING: [&str; 7] = [
+const BOOKKEEPING: [&str; 8] = [
     "release.rs",
     "test/changes.rs",
     "test/report.rs",
     "test/schedule.rs",
     "test/scripts.rs",
     "test/selection.rs",
+    "test/verdicts",
     "test/verdicts.rs",
 ];
 
@@ -166,7 +167,13 @@ impl Dependencies {
 
     /// What differs between a commit and the work tree.
     pub fn since(&self, revision: &str) -> anyhow::Result<Changes> {
+        self.since_but_for(revision, &BTreeSet::new())
+    }
+
+    /// The same without some files.
+    pub fn since_but_for(&self, revision: &str, left_out: &BTreeSet<String>) -> anyhow::Result<Changes> {
         let mut paths = git::changed_since(revision)?;
+        paths.retain(|path| !left_out.contains(path));
         paths.retain(|path| path != floors::FILE || floors::are_stricter_than_at(revision));
         Ok(self.of(&paths))
     }

@@ -3,12 +3,15 @@
 //! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED_VERDICTS`],
 //! which can be committed, so that another machine goes on from there.
 
+mod mends;
+
 use super::changes::{Changes, Dependencies};
 use super::jobs::{Job, Tier};
 use super::queue::{Ending, Outcome};
 use crate::releases::SAVED_VERDICTS;
 use crate::{git, util};
 use anyhow::Context;
+use mends::Mends;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
@@ -99,11 +102,31 @@ fn last<'a>(all: &'a [Verdict], tier: Tier, job: &str) -> Option<&'a Verdict> {
     all.iter().filter(|v| v.tier == tier.name() && v.job == job).max_by_key(|v| v.ended)
 }
 
+/// What has changed after a commit.
+struct Since {
+    all: Changes,
+    mends: Mends,
+    without_mends: Changes,
+}
+
+impl Since {
+    fn read(dependencies: &Dependencies, commit: &str) -> anyhow::Result<Since> {
+        let mends = Mends::since(commit)?;
+        let without_mends = dependencies.since_but_for(commit, &mends.files)?;
+        Ok(Since { all: dependencies.since(commit)?, mends, without_mends })
+    }
+
+    /// The changes that count for a job. The short tier is cheap, so it takes nobody's word.
+    fn counting(&self, tier: Tier, job: &str) -> &Changes {
+        if tier == Tier::Short || self.mends.name(job) { &self.all } else { &self.without_mends }
+    }
+}
+
 /// The verdicts of earlier runs.
 pub struct Verdicts {
     all: Vec<Verdict>,
     dependencies: Dependencies,
-    since: BTreeMap<String, Option<Changes>>,
+    since: BTreeMap<String, Option<Since>>,
 }
 
 impl Verdicts {
@@ -123,8 +146,14 @@ impl Verdicts {
     pub fn holding(&mut self, tier: Tier, job: &Job) -> Result<Verdict, Open> {
         let last = last(&self.all, tier, &job.name).ok_or(Open::NeverRan)?;
         let since = self.since.entry(last.commit.clone());
-        let since = since.or_insert_with(|| self.dependencies.since(&last.commit).ok());
-        judge(last, job, since.as_ref(), now()).map(|()| last.clone())
+        let since = since.or_insert_with(|| Since::read(&self.dependencies, &last.commit).ok());
+        let changes = since.as_ref().map(|since| since.counting(tier, &job.name));
+        judge(last, job, changes, now()).map(|()| last.clone())
+    }
+
+    /// Whether a verdict holds only because a mend's trailer leaves its job out.
+    pub fn predates_a_mend(&self, verdict: &Verdict, job: &Job) -> bool {
+        self.since.get(&verdict.commit).and_then(Option::as_ref).is_some_and(|s| s.all.touch(&job.inputs))
     }
 }
 
