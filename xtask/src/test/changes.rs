@@ -106,14 +106,17 @@ impl Changes {
 struct Script {
     path: String,
     code: String,
+    /// The words of its Python imports.
+    imported: BTreeSet<String>,
 }
 
 impl Script {
-    fn imports(&self, module: &str) -> bool {
+    fn new(path: &str, code: String) -> Script {
         // Scripts of the shell have Python between quotes.
-        let statements = self.code.split(['\n', ';', '"', '\'']).map(str::trim_start);
-        let mut imports = statements.filter(|s| s.starts_with("import ") || s.starts_with("from "));
-        imports.any(|s| s.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == module))
+        let statements = code.split(['\n', ';', '"', '\'']).map(str::trim_start);
+        let imports = statements.filter(|s| s.starts_with("import ") || s.starts_with("from "));
+        let words = imports.flat_map(|s| s.split(|c: char| !c.is_alphanumeric() && c != '_'));
+        Script { path: path.to_owned(), imported: words.map(str::to_owned).collect(), code }
     }
 
     /// Whether it may read a file. A name that several files have, as `lib.sh`, needs a folder before it,
@@ -123,7 +126,7 @@ impl Script {
         let qualified = format!("{}/{name}", folder.rsplit('/').next().unwrap_or_default());
         self.code.contains(&qualified)
             || self.code.contains(name) && (!is_ambiguous || is_within(&self.path, folder))
-            || name.strip_suffix(".py").is_some_and(|module| self.imports(module))
+            || name.strip_suffix(".py").is_some_and(|module| self.imported.contains(module))
     }
 }
 
@@ -158,7 +161,7 @@ impl Dependencies {
         let script = |path: &str| {
             let text = fs::read_to_string(root.join(path)).unwrap_or_default();
             let code: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
-            Script { path: path.to_owned(), code: code.join("\n") }
+            Script::new(path, code.join("\n"))
         };
         let listed =
             git::output(&["ls-files", "-z", "-co", "--exclude-standard", "tests/*.sh", "tests/*.py"])?;
