@@ -383,7 +383,7 @@ impl Shell {
             return;
         }
         if self.login_result(reply.result) == Errno::EAGAIN.negated() {
-            // We are behind, or have no global id yet. A client would take any answer for a refusal of its key.
+            // We are behind, or lack a global id. A client would take any answer for a refusal of its key.
             self.close(id);
             return self.ensemble.event(Event::Closed(id));
         }
