@@ -16,8 +16,8 @@ fn number(version: &str) -> &str {
     version.strip_suffix(".0").unwrap_or(version)
 }
 
-/// The verdicts that hold for this code, and a line for each job that has none. It prints the jobs that did not
-/// run again after a mend.
+/// The verdicts that hold for this code, and a line for each job that has none. It prints the jobs that did
+/// not run again after a mend.
 fn review() -> anyhow::Result<(Vec<Verdict>, Vec<String>)> {
     jobs::ensure_all_have_rows()?;
     let mut verdicts = Verdicts::read()?;
