@@ -67,7 +67,7 @@ class Pings(threading.Thread):
 
     def longest_gap_ms(self):
         now = time.monotonic()
-        until("pings return (the console shows whether the guest has crashed)", lambda: self.replies[-1] > now + 0.5, 20)
+        until("pings return", lambda: self.replies[-1] > now + 0.5, 20)
         self.is_on = False
         self.join()
         return round(1000 * max(b - a for a, b in zip(self.replies, self.replies[1:], strict=False)))
@@ -161,7 +161,12 @@ class Mover:
         library, began = self.library(), time.monotonic()
         self.begin()
         self.await_end("completed")
-        seconds, gaps = time.monotonic() - began, [p.longest_gap_ms() for p in pings]
+        try:
+            seconds, gaps = time.monotonic() - began, [p.longest_gap_ms() for p in pings]
+        except AssertionError as error:
+            # A crash of the guest shows there; a fault of the network does not.
+            error.add_note("Its console:\n" + self.guest.action({"os-getConsoleOutput": {"length": 40}})["output"])
+            raise
         pause = self.pause_ms(self.here)
         self.await_one_copy()
         print(f"  {seconds:5.1f} s  live, {library} to {self.library()}: pause {pause} ms; "
