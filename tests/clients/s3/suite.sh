@@ -37,7 +37,8 @@ pytest 0 --collect-only -q -m "not ($LEFT_OUT)" s3tests/functional/test_s3.py | 
 say "$(wc -l <"$T/cases") cases"
 for ((i = 0; i < SHARES; i++)); do
   awk "NR % $SHARES == $i" "$T/cases" >"$T/$i.cases"
-  pytest "$i" -v --tb=line --timeout 120 "@$T/$i.cases" >"$T/$i.log" 2>&1 &
+  # `multipart_get_part` copies over 100 GB in its own memory.
+  pytest "$i" -v --tb=line --timeout 600 "@$T/$i.cases" >"$T/$i.log" 2>&1 &
 done
 wait
 # A case whose cleanup fails is printed twice.
