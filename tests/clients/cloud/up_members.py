@@ -17,7 +17,7 @@ DAEMONS = {"a": "cloud", "b": "cloud.b", "c": "cloud.c"}
 
 
 def said(*words):
-    return subprocess.run([LOLIGO, *words], check=True, capture_output=True, text=True).stdout
+    return subprocess.run([LOLIGO, *words], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def lines():
