@@ -16,12 +16,13 @@ LOLIGO = os.environ["LOLIGO"]
 DAEMONS = {"a": "cloud", "b": "cloud.b", "c": "cloud.c"}
 
 
-def said(*words):
-    return subprocess.run([LOLIGO, *words], check=True, stdout=subprocess.PIPE, text=True).stdout
+def said(*words, check=True):
+    return subprocess.run([LOLIGO, *words], check=check, stdout=subprocess.PIPE, text=True).stdout
 
 
-def lines():
-    return [line.split() for line in said("cloud", "member", "list", "--dir", D / "cloud").splitlines()[1:4]]
+def lines(check=True):
+    listing = said("cloud", "member", "list", "--dir", D / "cloud", check=check)
+    return [line.split() for line in listing.splitlines()[1:4]]
 
 
 def at(address):
@@ -76,7 +77,8 @@ try:
     assert client in json.loads(said("ceph", "osd", "dump", "-f", "json"))["blocklist"]
 finally:
     os.kill(pid, signal.SIGCONT)
-wait("the roles", lambda: sorted(role for _, role, *_ in lines()), ["follower", "follower", "leader"])
+# The command fails while the woken member knows no leader.
+wait("the roles", lambda: sorted(role for _, role, *_ in lines(check=False)), ["follower", "follower", "leader"])
 same(members[leader].ok("GET", f"{IMAGES}/{upload(members[leader], 'afterwards', file)}/file"), file)
 # On one machine the new leader gets the shared port only when the woken one has closed it.
 wait("the shared address", lambda: is_listening(shared.address), True)
