@@ -253,6 +253,14 @@ mod tests {
     }
 
     #[test]
+    fn a_trailer_spares_no_job_of_the_short_tier() {
+        let all = Dependencies::read().unwrap().of(&["crates/osd/pg/src/lib.rs".to_owned()]);
+        let since = Since { all, mends: Mends::default(), without_mends: Changes::default() };
+        let is_touched = |tier| since.counting(tier, "sim").touch(&job(tier, "sim").inputs);
+        assert_eq!(Tier::ALL.map(is_touched), [true, false, false]);
+    }
+
+    #[test]
     fn a_look_at_the_advisories_expires() {
         let (advisories, passed) = (job(Tier::Gate, "advisories"), verdict("gate advisories passed a 0 1 1"));
         let after = |days: u64| judge(&passed, &advisories, Some(&Changes::default()), days * 86_400);

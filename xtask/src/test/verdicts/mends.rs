@@ -23,11 +23,14 @@ fn is_named(job: &str, name: &str) -> bool {
     Path::new(job).starts_with(name)
 }
 
+fn log(range: &str) -> anyhow::Result<String> {
+    git::output(&["log", FORMAT, "--name-only", "--no-renames", "-m", range, "--"])
+}
+
 impl Mends {
     /// Those between a commit and the work tree.
     pub fn since(commit: &str) -> anyhow::Result<Mends> {
-        let range = format!("{commit}...HEAD");
-        let log = git::output(&["log", FORMAT, "--name-only", "--no-renames", "-m", &range, "--"])?;
+        let log = log(&format!("{commit}...HEAD"))?;
         let mut jobs = jobs::of(Tier::Long)?;
         jobs.extend(jobs::of(Tier::Gate)?);
         let jobs: Vec<&str> = jobs.iter().map(|job| job.name.as_str()).collect();
@@ -84,7 +87,11 @@ mod tests {
     }
 
     #[test]
-    fn git_is_understood() {
-        assert_eq!(Mends::since("HEAD").unwrap(), Mends::default());
+    fn git_gives_the_names_of_a_folded_trailer_and_the_files() {
+        let names = "soak deploy torture mixed fs kernel mon t_tasks m_mixed n_quorum n_partition n_rebuild";
+        let jobs: Vec<&str> = names.split(' ').chain(["e_failures"]).collect();
+        let mends = Mends::parse(&log("9d756df6^!").unwrap(), &[], &jobs);
+        assert!(jobs.iter().all(|job| mends.name(job)) && !mends.name("sim"));
+        assert!(mends.files.contains("crates/mon/mon/src/shell/login.rs") && mends.files.len() == 6);
     }
 }
