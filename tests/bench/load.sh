@@ -64,6 +64,8 @@ PY
 }
 job randwrite-4k-q32 --rw=randwrite --bs=4k --iodepth=32
 job randwrite-4k-q1 --rw=randwrite --bs=4k --iodepth=1
+# The library that reads first must not pay for filling the OSDs' cache.
+[ -z "${CLIENT_LIB:-}" ] || with_library warm-up "" $((2 * T)) --rw=read --bs=4m --iodepth=4 >/dev/null
 job randread-4k-q32 --rw=randread --bs=4k --iodepth=32
 job randread-4k-q1 --rw=randread --bs=4k --iodepth=1
 job seqwrite-4m-q4 --rw=write --bs=4m --iodepth=4
