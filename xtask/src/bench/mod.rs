@@ -71,8 +71,8 @@ type Target = (&'static str, Of, Option<f64>);
 
 /// Our library beside stock's, on loligo.
 const LIBRARY_TARGETS: &[Target] = &[
-    ("randread-4k-q32", Of::Iops, None),
-    ("randread-4k-q32", Of::ClientCpu, None),
+    ("randread-4k-q32", Of::Iops, Some(2.0)),
+    ("randread-4k-q32", Of::ClientCpu, Some(4.0)),
     ("randread-4k-q1", Of::Latency, None),
     ("randwrite-4k-q32", Of::ClientCpu, Some(3.0)),
     ("randwrite-4k-q32-cache", Of::ClientCpu, None),
@@ -108,8 +108,8 @@ const CLUSTER_TARGETS: &[Target] = &[
     ("randwrite-4k-q1", Of::Latency, None),
     ("randread-4k-q32", Of::Iops, None),
     ("randread-4k-q32", Of::CpuPerOp, None),
-    ("seqwrite-4m-q4", Of::Iops, None),
-    ("seqread-4m-q4", Of::Iops, None),
+    ("seqwrite-4m-q4", Of::Iops, Some(1.5)),
+    ("seqread-4m-q4", Of::Iops, Some(1.5)),
     ("seqread-4m-q4", Of::CpuPerOp, Some(2.27)),
 ];
 
@@ -508,7 +508,7 @@ randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
             table.lines().filter(|l| l.ends_with("| aim not reached |")).collect::<Vec<_>>(),
             [
                 "| cluster, randwrite-4k-q32: IOPS, times stock's | 3 | 4 | 3.64 | aim not reached |",
-                "| cluster, seqread-4m-q4: OSD CPU per operation, times less | 1.7 | 2.27 | 2.10 | aim not reached |",
+                "| cluster, seqread-4m-q4: OSD CPU per operation, times less | 1.3 | 2.27 | 2.10 | aim not reached |",
                 "| cluster, randread-4k-q32: OSD CPU per operation, us |  | at most 20 | 30.00 | aim not reached |",
                 "| library, randwrite-4k-q32: client CPU per operation, times less | 2.4 | 3 | 2.96 | aim not reached |",
                 "| library on stock Ceph, its worst job: IOPS, times stock's | 0.75 | 1 | 0.95 | aim not reached |",
@@ -521,7 +521,7 @@ randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
         for (old, new, missed) in [
             (" 5808 ", " 4400 ", "cluster, randwrite-4k-q32: IOPS, times stock's"),
             (" 149 ", " 160 ", "cluster, randwrite-4k-q32: OSD CPU per operation, times less"),
-            (" 1949 ", " 2600 ", "cluster, seqread-4m-q4: OSD CPU per operation, times less"),
+            (" 1949 ", " 3300 ", "cluster, seqread-4m-q4: OSD CPU per operation, times less"),
             (" 148 25", " 148 33", "library, randwrite-4k-q32: client CPU per operation, times less"),
             (" 418 ", " 300 ", "library, seqread-4m-q4: IOPS, times stock's"),
             (" 1620 ", " 1000 ", "library on stock Ceph, its worst job: IOPS, times stock's"),

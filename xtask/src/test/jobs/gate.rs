@@ -12,7 +12,9 @@ const BENCH_FOLDERS: [&str; 2] = ["xtask/src/bench", "tests/bench"];
 const BESIDE_LAST: Bench = ("last-release", "osd", "--parts paired,cold --only loligo", 1200, &["paired"]);
 const SHORT_TIER: Bench = ("short-tier", "tools", "--short-tier", 3400, &["short_tier"]);
 const BENCHES: &[Bench] = &[
-    ("stock", "osd", "--parts clusters,libraries,cold", 1500, &[]),
+    ("stock", "osd", "--parts clusters", 450, &[]),
+    ("libraries", "osd client", "--parts libraries", 750, &[]),
+    ("cold", "osd", "--parts cold", 450, &[]),
     ("hard-disk", "osd", "--parts hdd,hdd-ssd", 2200, &["hard_disk"]),
     ("erasure", "osd", "--parts erasure", 1800, &["erasure", "isal_speed"]),
     ("fs", "fs", "--fs", 900, &["file_system", "fs_load"]),
