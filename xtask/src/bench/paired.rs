@@ -1,7 +1,8 @@
 //! The part `paired`: the warm jobs beside a baseline, another program of ours.
 //!
 //! Two programs of ours differ by less than a machine drifts in a minute. So both clusters stay up, each job
-//! runs on them in turn, and a figure is the median of the ratios of neighbouring runs.
+//! runs on them in turn, and a figure is the median of the ratios of neighbouring runs. One cluster can stay a
+//! tenth slower than another for all its life, so each round has fresh ones.
 
 use super::verdict::{Bound, Check};
 use super::{Figures, Report, Role, Round, Run, clusters, floors, median, medians, warm_jobs};
@@ -58,8 +59,8 @@ fn processor_ticks() -> anyhow::Result<(f64, f64)> {
     Ok((ticks.iter().sum(), *ticks.get(7).context("/proc/stat has no steal time")?))
 }
 
-/// Runs the part.
-pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
+/// The runs of the baseline and ours, on a fresh cluster of each.
+fn one_round(run: &Run, round: usize) -> anyhow::Result<[Runs; 2]> {
     let start = |role: Role| -> anyhow::Result<(Role, Cluster, Runs)> {
         let subject = run.subjects.iter().find(|subject| subject.role == role);
         let subject = subject.context("the part `paired` needs --baseline, and loligo to run")?;
@@ -67,7 +68,6 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         Ok((role, Cluster::fresh_of(subject.kind, subject.program.clone(), &name, 3)?, Runs::new()))
     };
     let mut sides = [start(Role::Baseline)?, start(Role::Loligo)?];
-    let before = processor_ticks()?;
     for job in JOBS {
         // While one job ran for minutes, the kernel may have reclaimed what the next one reads.
         if job.contains("read") {
@@ -75,14 +75,25 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
                 warm_jobs(cluster, *role, WARM_UP_SECONDS, Some("seqread-4m-q4"), None)?;
             }
         }
-        for pair in 0..run.rounds * PAIRS_PER_ROUND {
+        for pair in 0..PAIRS_PER_ROUND {
             for turn in 0..2 {
-                let (role, cluster, runs) = &mut sides[(pair + turn) % 2];
+                let (role, cluster, runs) = &mut sides[(round + pair + turn) % 2];
                 runs.extend(warm_jobs(cluster, *role, run.seconds, Some(job), None)?);
             }
         }
     }
-    let [baseline, ours]: [Round; 2] = sides.map(|(_, _, runs)| (runs, 0));
+    Ok(sides.map(|(_, _, runs)| runs))
+}
+
+/// Runs the part.
+pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
+    let before = processor_ticks()?;
+    let [mut baseline, mut ours]: [Round; 2] = Default::default();
+    for round in 0..run.rounds {
+        let [old, new] = one_round(run, round)?;
+        baseline.0.extend(old);
+        ours.0.extend(new);
+    }
     let baseline_checks = checks(&baseline.0, &ours.0, run.release.as_deref().unwrap_or_default());
     let after = processor_ticks()?;
     let stolen = 100.0 * (after.1 - before.1) / (after.0 - before.0);
