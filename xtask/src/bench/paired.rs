@@ -1,8 +1,8 @@
 //! The part `paired`: the warm jobs beside a baseline, another program of ours.
 //!
 //! Two programs of ours differ by less than a machine drifts in a minute. So both clusters stay up, each job
-//! runs on them in turn, and a figure is the median of the ratios of neighbouring runs. One cluster can stay a
-//! tenth slower than another for all its life, so each round has fresh ones.
+//! runs on them in turn, and a figure is the median of the ratios of neighbouring runs. One cluster can stay
+//! a tenth slower than another for all its life, so each round has fresh ones.
 
 use super::verdict::{Bound, Check};
 use super::{Figures, Report, Role, Round, Run, clusters, floors, median, medians, warm_jobs};
