@@ -356,10 +356,10 @@ mod tests {
     fn the_worst_job_decides() {
         let stock = figures([(100.0, 300.0), (100.0, 300.0)], 3000.0);
         let verdict = |ours| verdict::ensure_floors(&compare(&stock, &ours).1).map_err(|e| e.to_string());
-        assert_eq!(verdict(figures([(400.0, 20.0), (100.0, 100.0)], 1500.0)), Ok(()));
+        assert_eq!(verdict(figures([(400.0, 20.0), (100.0, 150.0)], 1500.0)), Ok(()));
         for (ours, missed) in [
             (figures([(400.0, 20.0), (99.0, 20.0)], 400.0), "the worst job's rate, times stock's"),
-            (figures([(400.0, 101.0), (400.0, 20.0)], 400.0), "the worst job's CPU, times less"),
+            (figures([(400.0, 151.0), (400.0, 20.0)], 400.0), "the worst job's CPU, times less"),
             (figures([(400.0, 20.0), (400.0, 20.0)], 1501.0), "memory at 1000 inodes, times less"),
         ] {
             assert_eq!(verdict(ours), Err(format!("floors are missed: {missed}")));
