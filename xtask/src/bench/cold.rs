@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_slow_or_absent_job_misses_its_floor() {
         let stock = lines("randread-4k-q32 4000 9\nseqread-4m-q4 80 9\naged-seqread-4m-q4 100 9");
-        let ours = lines("randread-4k-q32 6000 9 1 1\nseqread-4m-q4 79 9 8 1\nmount 0.25 40 1.5");
+        let ours = lines("randread-4k-q32 6000 9 1 1\nseqread-4m-q4 71 9 8 1\nmount 0.25 40 1.5");
         let error = verdict::ensure_floors(&checks("stock", &stock, &ours, None)).unwrap_err().to_string();
         let missed =
             ["seqread-4m-q4", "aged-seqread-4m-q4"].map(|j| format!("cold, {j}: IOPS, times stock's"));
