@@ -15,20 +15,21 @@ mkdir "$D"
 trap '"$PROGRAM" down --dir "$D"; rm -rf "$D" "$T"' EXIT
 
 small_cluster "$PROGRAM" 1 --port 16789 --no-osds
-"$PROGRAM" up --dir "$D" --osds 1 --osd-size 256M --fs
+"$PROGRAM" up --dir "$D" --osds 3 --osd-size 256M --fs
 small_cloud "$PROGRAM"
-python contents.py fill "$D"
-python services.py fill "$D"
+scripts=(contents services level_3)
+for script in "${scripts[@]}"; do python "$script.py" fill "$D"; done
+pg=$(exported_pg) osd=$(exported_osd)
 # A clean stop writes a checkpoint. What follows stays in the journal, because the daemons are killed.
-stop TERM osd.0
-"$PROGRAM" objectstore-tool --data-path "$D/osd/ceph-0" --op export --pgid "$(exported_pg)" --file "$D/pg.export"
+stop TERM osd.{0,1,2}
+"$PROGRAM" objectstore-tool --data-path "$D/osd/ceph-$osd" --op export --pgid "$pg" --file "$D/pg.export"
 "$PROGRAM" up --dir "$D"
-for script in contents services; do python $script.py append "$D"; done
-for script in contents services; do python $script.py show "$D" >"$D/$script.json"; done
+for script in "${scripts[@]}"; do python "$script.py" append "$D"; done
+for script in "${scripts[@]}"; do python "$script.py" show "$D" >"$D/$script.json"; done
 "$PROGRAM" cloud backup "$D/cloud.backup" --dir "$D/cloud"
 curl -fsS -H "x-auth-token: $(cat "$D/agent/secret")" -H "x-loligo-format-level: 65535" \
   http://127.0.0.1:15000/compute/agents/saved/state | /usr/bin/python3 -m json.tool >"$HERE/$RELEASE/desired-state.json"
-stop KILL agent cloud mds.a mds.b osd.0 mon.a
+stop KILL agent cloud mds.a mds.b osd.{0,1,2} mon.a
 "$PROGRAM" down --dir "$D"
 find "$D/log" "$D/run" "$D/crash" -mindepth 1 -delete
 find "$D" -type s -delete

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The stores that each release wrote open with all their contents: as they are, finalized, and after a crash.
 # So do its exported PG and the backup of its cloud.
-# limit-seconds: 180
+# limit-seconds: 300
 # loligo-only
 HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh
@@ -21,8 +21,9 @@ can_finalize() { ! "$LOLIGO" finalize --dir "$D" --dry-run | grep -q "waits for"
 check() {
   python contents.py check "$D"
   [ ! -e "$D/services.json" ] || python services.py check "$D"
+  [ ! -e "$D/level_3.json" ] || python level_3.py check "$D"
 }
-tool() { "$LOLIGO" objectstore-tool --data-path "$D/osd/ceph-0" "$@" >/dev/null; }
+tool() { "$LOLIGO" objectstore-tool --data-path "$D/osd/ceph-$osd" "$@" >/dev/null; }
 
 mapfile -t releases < <(awk '!/^#/ {print $1}' "$HERE/../../releases/releases.txt")
 ((${#releases[@]} > 0)) || die "no release is listed"
@@ -49,7 +50,7 @@ for release in "${releases[@]}"; do
 
   if [ -e "$D/pg.export" ]; then
     say "its exported PG is imported, and its cloud is restored from its backup"
-    pg=$(exported_pg)
+    pg=$(exported_pg) osd=$(exported_osd)
     "$LOLIGO" down --dir "$D" >/dev/null
     tool --op export-remove --pgid "$pg" --file "$T/removed.$release"
     tool --op import --file "$D/pg.export"

@@ -37,8 +37,9 @@ osd_is_at() { [ "$(superblock_levels "$1")" = "$2 $2" ]; }
 # storage_level FIELD: a field of the monitors' status.
 storage_level() { "$LOLIGO" ceph format-level status -f json | json "d['$1']"; }
 
-# The only PG of the pool that services.py fills for an export.
+# The only PG of the pool that services.py fills for an export, and its OSD.
 exported_pg() { "$LOLIGO" ceph osd map exported object -f json | jq -r .pgid; }
+exported_osd() { "$LOLIGO" ceph osd map exported object -f json | jq .acting_primary; }
 
 # unpack RELEASE: makes D the saved cluster of that release.
 unpack() {
