@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A cluster and a cloud of a release are upgraded daemon by daemon under load, rolled back, upgraded again and
-# finalized. Then the release does not start on their stores, and changes nothing in them.
+# finalized. Then the release does not start on their stores, and changes nothing in them. A release of the newest
+# level has nothing to finalize.
 # limit-seconds: 600
 # loligo-only
 # needs-release: 0.2..
@@ -89,6 +90,22 @@ loads_go_on() {
   soon "the cloud ends a round" has_more_lines "$T/rounds" "$rounds"
 }
 
+end_loads() {
+  local pid
+  loads_go_on
+  touch "$T/stop"
+  for pid in "${loads[@]}"; do wait "$pid" || die "a load has failed"; done
+  loads=()
+  say "fio verified $(wc -l <"$T/passes") passes, the cloud made $(wc -l <"$T/rounds") rounds"
+}
+all_is_there() {
+  say "all is there"
+  fio_pass --randseed="$(wc -l <"$T/passes")" --verify_only
+  python contents.py check "$D"
+}
+
+# refused STATUS TEXT COMMAND...: it does not finalize, because a daemon lags.
+refused() { ((old == level)) || expect_fail "$@"; }
 levels_say() { "$LOLIGO" finalize --dir "$D" --dry-run | grep -qE "$1"; }
 logs() { grep -qsE "$2" "$D"/log/"$1"*; }
 store_sums() {
@@ -114,9 +131,10 @@ loads_go_on
 
 say "upgrade; finalizing is refused while a daemon lags"
 switch "$LOLIGO" mon.a mon.b mon.c osd.0
-expect_fail 16 "not been announced by osd.1, osd.2:" ceph format-level finalize
+level=$(storage_level newest)
+refused 16 "not been announced by osd.1, osd.2:" ceph format-level finalize
 switch "$LOLIGO" osd.1 osd.2 cloud
-expect_fail 1 "nothing is finalized: cloud: .* by agent\." "$LOLIGO" finalize --dir "$D"
+refused 1 "nothing is finalized: cloud: .* by agent\." "$LOLIGO" finalize --dir "$D"
 switch "$LOLIGO" agent
 say "the new program makes an OSD and a monitor's store"
 "$LOLIGO" up --dir "$D" --osds 4 --osd-size 256M >/dev/null
@@ -128,7 +146,7 @@ loads_go_on
 say "rollback"
 switch "$RELEASED" agent cloud osd.3
 stop TERM osd.3
-expect_fail 16 "not been announced by osd.3:" "$LOLIGO" ceph format-level finalize
+refused 16 "not been announced by osd.3:" "$LOLIGO" ceph format-level finalize
 start "$RELEASED"
 switch "$RELEASED" osd.2 osd.1 osd.0 mon.c mon.b mon.a
 loads_go_on
@@ -138,8 +156,15 @@ switch "$LOLIGO" osd.0 osd.1 osd.2 osd.3 agent cloud mon.c mon.b mon.a
 switch "$RELEASED" mon.b
 stop TERM mon.b
 soon "two monitors have a quorum" has_quorum_of 2
-expect_fail 16 "not been announced by mon.b:" "$LOLIGO" ceph format-level finalize
+refused 16 "not been announced by mon.b:" "$LOLIGO" ceph format-level finalize
 start "$LOLIGO"
+if ((old == level)); then
+  same "$("$LOLIGO" finalize --dir "$D" --dry-run | grep -c "nothing to finalize")" 2 "parts that are finalized"
+  end_loads
+  all_is_there
+  say "ok: the release has the newest level"
+  exit
+fi
 soon "the storage can be finalized" levels_say "^storage: format level $old .* can be finalized"
 soon "the cloud can be finalized" levels_say "^cloud: format level $old .* can be finalized"
 
@@ -153,7 +178,6 @@ say "finalize, while osd.3 is down"
 stop TERM osd.3
 "$LOLIGO" finalize --dir "$D"
 ceph format-level finalize
-level=$(storage_level newest)
 for id in 0 1 2; do soon "the store of osd.$id is at level $level" osd_is_at $id "$level"; done
 same "$(superblock_levels 3)" "$old $old" "the store of osd.3"
 loads_go_on
@@ -179,11 +203,7 @@ stop TERM agent
 "$RELEASED" up --dir "$D" >/dev/null
 soon "the agent is told why" logs agent "is in use, and this agent reads up to level $old"
 switch "$LOLIGO" agent
-loads_go_on
-touch "$T/stop"
-for pid in "${loads[@]}"; do wait "$pid" || die "a load has failed"; done
-loads=()
-say "fio verified $(wc -l <"$T/passes") passes, the cloud made $(wc -l <"$T/rounds") rounds"
+end_loads
 
 say "the release does not start on the stores, and changes nothing"
 "$LOLIGO" down --dir "$D" >/dev/null
@@ -206,10 +226,8 @@ expect_fail 1 "mkfs does not overwrite" "$RELEASED" osd -i 0 -c "$CEPH_CONF" --m
 expect_fail 1 "$newer_osd" "$RELEASED" mon rebuild --dir "$D" --set-aside
 same "$(store_sums)" "$before" "the stores"
 
-say "all is there"
 start "$LOLIGO"
-fio_pass --randseed="$(wc -l <"$T/passes")" --verify_only
-python contents.py check "$D"
+all_is_there
 
 say "monitors that are rebuilt go on at the OSDs' level"
 "$LOLIGO" down --dir "$D" >/dev/null
