@@ -46,11 +46,18 @@ class Source:
 
 def routes(source: Source) -> Iterator[str]:
     route = re.compile(r'\b(?:(read|get|post|put|delete|of_agent)\(|(Get|Post|Put|Patch|Delete)(?: as \w+)?,)\s*"(/[^"]*)"')
+    # The balancers have a table, whose rows are served below two versions.
+    row = re.compile(r'^ +(Get|Post|Put|Patch|Delete) "(/[^"]*)"', re.MULTILINE)
     for crate in source.crates:
-        text = source.files(crate).get("routes.rs", "") if crate.startswith("cloud-") else ""
-        for helper, method, pattern in route.findall(text.partition("pub const ROUTES")[2]):
+        files = source.files(crate) if crate.startswith("cloud-") else {}
+        text = files.get("routes.rs", "").partition("pub const ROUTES")[2]
+        declared = re.search(r'prefix: "(/[^"]+)"', files.get("lib.rs", ""))
+        prefix = declared[1] if declared else f"/{crate.removeprefix('cloud-')}"
+        for helper, method, pattern in route.findall(text):
             verb = method or {"read": "get", "of_agent": "post"}.get(helper, helper)
-            yield f"{verb.upper()} /{crate.removeprefix('cloud-')}{pattern}"
+            yield f"{verb.upper()} {prefix}{pattern}"
+        for method, pattern in row.findall(text):
+            yield from (f"{method.upper()} {prefix}/{version}{pattern}" for version in ["v2", "v2.0"])
 
 
 def c_functions(library: str) -> list[str]:
