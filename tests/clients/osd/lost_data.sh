@@ -78,7 +78,7 @@ grep -abo "the bad sector" <(head -c 64M "$D/osd/ceph-0/block") | cut -d: -f1 | 
   flip "$D/osd/ceph-0/block" "$at"
 done
 expect_fail 1 "victim.* is damaged" tool 0 --op export --pgid "$saved" --file "$T/export"
-same "$(find "$T" -name 'export*')" "" "what a failed export leaves"
+same "$(find "$T" -name export -o -name '.loligo-partial-*')" "" "what a failed export leaves"
 tool 0 --op export --pgid "$saved" --file "$T/export" --skip-damaged 2>/dev/null
 same "$(stat -c %a "$T/export")" 600
 expect_fail 1 "exists" tool 0 --op export --pgid "$saved" --file "$T/export" --skip-damaged

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use command::print::{Align, TextTable, byte_u};
 use rados::op::Listed;
 use rados::{Cluster, Cursor, Errno, Pool, Rados, monitors, pool::ALL_NAMESPACES};
+use runtime::output::OutputFile;
 use runtime::say::aside;
 use serde_json::{Value, json};
-use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use types::PgId;
 use types::pgstat::PoolStat;
 
@@ -124,12 +124,9 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
     if all {
         pool.nspace = Bytes::from_static(ALL_NAMESPACES);
     }
-    let mut file;
-    let out: &mut dyn Write = match &o.output {
-        Some(path) => {
-            file = BufWriter::new(File::create(path.path())?);
-            &mut file
-        }
+    let mut file = o.output.as_ref().map(|path| OutputFile::create(&path.path())).transpose()?;
+    let out: &mut dyn Write = match &mut file {
+        Some(file) => file,
         None if w.words.get(1).is_some_and(|word| word != "-") => {
             return Err(Fail::Said("Please use --output to specify the output file name".into()));
         }
@@ -160,7 +157,8 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
             out.write_all(b"\n")?;
         }
     }
-    Ok(out.flush()?)
+    out.flush()?;
+    Ok(file.map_or(Ok(()), OutputFile::finish)?)
 }
 
 /// A listing that failed, in the words of stock's library.

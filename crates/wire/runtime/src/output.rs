@@ -27,7 +27,7 @@ impl OutputFile {
         let file = File::options().write(true).create(true).truncate(false).open(path)?;
         let found = file.metadata()?;
         if !found.is_file() || found.len() == 0 {
-            return Ok(OutputFile { writer: BufWriter::new(file), replacement: None });
+            return Ok(OutputFile::direct(file));
         }
 
         // `/dev/stdout` names a file that the shell holds open, and a new file would not reach the shell.
@@ -41,22 +41,35 @@ impl OutputFile {
         }
 
         file.set_len(0)?;
-        Ok(OutputFile { writer: BufWriter::new(file), replacement: None })
+        Ok(OutputFile::direct(file))
     }
 
-    /// A new file beside `path`, with its owner and mode.
-    fn beside(path: &Path, found: &Metadata) -> io::Result<OutputFile> {
-        let target = path.canonicalize()?;
+    /// Writes to a file, device or pipe that is open already.
+    pub fn direct(file: File) -> OutputFile {
+        OutputFile { writer: BufWriter::new(file), replacement: None }
+    }
+
+    /// A new file that only its owner can read. It gets the absolute path `target` when it is whole and
+    /// durable, whether or not a file is there.
+    pub fn private(target: PathBuf) -> io::Result<OutputFile> {
         let partial = target.with_file_name(format!(".loligo-partial-{}", std::process::id()));
         // A killed process may have had this id.
         let _ = fs::remove_file(&partial);
         let file = File::options().write(true).create_new(true).mode(0o600).open(&partial)?;
-        let output =
-            OutputFile { writer: BufWriter::new(file), replacement: Some(Replacement { partial, target }) };
+        Ok(OutputFile { writer: BufWriter::new(file), replacement: Some(Replacement { partial, target }) })
+    }
 
+    /// A new file beside `path`, with its owner and mode.
+    fn beside(path: &Path, found: &Metadata) -> io::Result<OutputFile> {
+        let output = OutputFile::private(path.canonicalize()?)?;
         std::os::unix::fs::fchown(output.file(), Some(found.uid()), Some(found.gid()))?;
         output.file().set_permissions(found.permissions())?;
         Ok(output)
+    }
+
+    /// Whether the result gets its name only from [`OutputFile::finish`], which then makes it durable.
+    pub fn is_atomic(&self) -> bool {
+        self.replacement.is_some()
     }
 
     /// The file that is being written.
@@ -72,9 +85,24 @@ impl OutputFile {
         self.file().sync_all()?;
         match fs::rename(partial, target) {
             // A file that is mounted by itself, as in containers, keeps its name.
-            Err(e) if e.kind() == io::ErrorKind::ResourceBusy => fs::copy(partial, target).map(drop),
-            renamed => renamed,
+            Err(e) if e.kind() == io::ErrorKind::ResourceBusy => {
+                fs::copy(partial, target)?;
+                File::options().write(true).open(target)?.sync_all()
+            }
+            Err(e) => Err(e),
+            Ok(()) => sync_folder_of(target, self.file()),
         }
+    }
+}
+
+/// Makes the name `path` of `file` durable.
+fn sync_folder_of(path: &Path, file: &File) -> io::Result<()> {
+    match File::open(path.parent().unwrap_or(path)).and_then(|folder| folder.sync_all()) {
+        // The user may not read the folder, or its file system syncs no folders.
+        Err(e) if matches!(e.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput) => {
+            file.sync_all()
+        }
+        synced => synced,
     }
 }
 

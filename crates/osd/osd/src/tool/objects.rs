@@ -1,7 +1,7 @@
 //! Listing objects, and commands on one object. A change is made to this copy alone, behind the PG's back.
 
 use super::args::{Args, copies, parse_pgid};
-use super::transfer::{Output, open_input};
+use super::transfer::{create_output, finish_output, open_input};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -120,11 +120,11 @@ fn get_bytes(args: &Args, object: &str) -> anyhow::Result<()> {
     let osd = args.open_to_read()?;
     let (pgid, oid) = find(args, osd.store(), object)?;
     let coll = CollId::Pg(pgid);
-    let mut output = Output::create(args.object_file.as_deref(), args.force)?;
+    let mut output = create_output(args.object_file.as_deref(), args.force)?;
     for offset in (0..osd.store().stat(coll, &oid)?.size).step_by(CHUNK_BYTES as usize) {
         output.write_all(&osd.store().read(coll, &oid, offset, CHUNK_BYTES)?)?;
     }
-    output.finish()
+    finish_output(output)
 }
 
 fn set_bytes(args: &Args, coll: CollId, oid: &HObject) -> anyhow::Result<Transaction> {

@@ -8,12 +8,12 @@ use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_core::Superblock;
 use osd_core::import::{check_import, pg_num_at};
 use pg::offline::{ExportError, ExportEvent, ExportReader, Import, Record, is_partial_import};
+use runtime::output::OutputFile;
 use runtime::say;
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Write};
+use std::io::{self, BufReader, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// An import queues a transaction when it has this much.
@@ -34,70 +34,30 @@ pub(super) fn open_input(path: Option<&Path>) -> anyhow::Result<Box<dyn Read>> {
 }
 
 /// Where data goes. A file is its owner's alone, and gets its name when it is whole and durable.
-pub(super) struct Output {
-    file: BufWriter<File>,
-    /// The name that the file has meanwhile, and the one that it gets.
-    names: Option<(PathBuf, PathBuf)>,
+pub(super) fn create_output(path: Option<&Path>, overwrite: bool) -> anyhow::Result<OutputFile> {
+    let Some(path) = named(path) else {
+        ensure!(!io::stdout().is_terminal(), "stdout is a tty and no file specified");
+        return Ok(OutputFile::direct(io::stdout().as_fd().try_clone_to_owned()?.into()));
+    };
+
+    let output = match fs::metadata(path) {
+        Ok(found) if !found.is_file() => File::options().write(true).open(path).map(OutputFile::direct),
+        Ok(found) => {
+            ensure!(overwrite || found.len() == 0, "{} exists: --force overwrites it", path.display());
+            path.canonicalize().and_then(OutputFile::private)
+        }
+        Err(_) => std::path::absolute(path).and_then(OutputFile::private),
+    };
+    output.with_context(|| path.display().to_string())
 }
 
-impl Output {
-    pub fn create(path: Option<&Path>, overwrite: bool) -> anyhow::Result<Output> {
-        let stream = |file| Ok(Output { file: BufWriter::new(file), names: None });
-        let Some(path) = named(path) else {
-            ensure!(!io::stdout().is_terminal(), "stdout is a tty and no file specified");
-            return stream(io::stdout().as_fd().try_clone_to_owned()?.into());
-        };
-        let context = || path.display().to_string();
-        let target = match fs::metadata(path) {
-            Ok(found) if !found.is_file() => {
-                return stream(File::options().write(true).open(path).with_context(context)?);
-            }
-            Ok(found) => {
-                ensure!(overwrite || found.len() == 0, "{} exists: --force overwrites it", context());
-                path.canonicalize().with_context(context)?
-            }
-            Err(_) => std::path::absolute(path).with_context(context)?,
-        };
-        let mut partial = target.clone().into_os_string();
-        partial.push(format!(".partial-{}", std::process::id()));
-        let file =
-            File::options().write(true).create_new(true).mode(0o600).open(&partial).with_context(context)?;
-        Ok(Output { file: BufWriter::new(file), names: Some((partial.into(), target)) })
+/// Ends an output. A file that the shell has opened as the standard output becomes durable, too.
+pub(super) fn finish_output(mut output: OutputFile) -> anyhow::Result<()> {
+    output.flush()?;
+    if !output.is_atomic() && output.file().metadata()?.is_file() {
+        output.file().sync_all()?;
     }
-
-    fn is_file(&self) -> bool {
-        self.file.get_ref().metadata().is_ok_and(|found| found.is_file())
-    }
-
-    pub fn finish(mut self) -> anyhow::Result<()> {
-        self.file.flush()?;
-        if self.is_file() {
-            self.file.get_ref().sync_all()?;
-        }
-        if let Some((partial, target)) = &self.names {
-            fs::rename(partial, target).with_context(|| target.display().to_string())?;
-            disk::sync_dir(target.parent().unwrap_or(target))?;
-        }
-        self.names = None;
-        Ok(())
-    }
-}
-
-impl Write for Output {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
-}
-
-impl Drop for Output {
-    fn drop(&mut self) {
-        if let Some((partial, _)) = &self.names {
-            let _ = fs::remove_file(partial);
-        }
-    }
+    output.finish().context("cannot finish the output file")
 }
 
 /// Counts objects and bytes, and shows them on a terminal.
@@ -138,7 +98,7 @@ pub(super) fn export_remove(args: &Args) -> anyhow::Result<()> {
     let osd = args.open_to_write()?;
     let output = export_output(args)?;
     ensure!(
-        output.names.is_some() || args.dry_run,
+        output.is_atomic() || args.dry_run,
         "export-remove needs a regular --file: only there is the export known to be safe"
     );
     write_export(args, osd.store(), &osd.superblock, output)?;
@@ -146,16 +106,16 @@ pub(super) fn export_remove(args: &Args) -> anyhow::Result<()> {
     remove_pg(args, osd, pgid)
 }
 
-fn export_output(args: &Args) -> anyhow::Result<Output> {
+fn export_output(args: &Args) -> anyhow::Result<OutputFile> {
     let path = if args.dry_run { Some(Path::new("/dev/null")) } else { args.file.as_deref() };
-    Output::create(path, args.force)
+    create_output(path, args.force)
 }
 
 fn write_export(
     args: &Args,
     store: &dyn ObjectStore,
     sb: &Superblock,
-    mut output: Output,
+    mut output: OutputFile,
 ) -> anyhow::Result<()> {
     let pg = args.stored_pg(store)?;
     let pgid = pg.info.pgid;
@@ -179,7 +139,7 @@ fn write_export(
         Err(e @ ExportError::Damaged { .. }) => bail!("{e}. --skip-damaged exports the others"),
         other => other?,
     }
-    output.finish()?;
+    finish_output(output)?;
     let skipped =
         if skipped > 0 { format!("; {skipped} damaged, which will be unfound") } else { String::new() };
     let dry_run = if args.dry_run { "dry-run: " } else { "" };
