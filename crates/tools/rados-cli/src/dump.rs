@@ -7,6 +7,7 @@
 use super::fail::{Fail, errno, why};
 use super::objects::present;
 use super::pools::{Objects, cannot_list};
+use super::staging::Staging;
 use super::work::Work;
 use bytes::Bytes;
 use denc::{Decoder, DencError, Encoder, Features};
@@ -30,7 +31,7 @@ const END_MAGIC: u32 = 0xecff_ffce;
 const PIECE: u64 = 4 << 20;
 /// Pairs in one section.
 const PAIRS: u64 = 512;
-/// An imported object replaces the former in one request, unless it has more bytes or operations than these.
+/// An imported object with more bytes or operations than these takes several requests, and is staged.
 const REQUEST_BYTES: usize = 16 << 20;
 const REQUEST_OPS: usize = 512;
 /// OSDs keep their own objects there.
@@ -314,13 +315,19 @@ impl Import<'_> {
         };
         self.say(&format!("{text} #{id}#"))?;
 
-        // The former object goes in the request that brings the new one, so a damaged stream leaves it whole.
-        let mut request = match self.keeps {
-            true => Op::write().create(true),
-            false => Op::write().remove().last_flags(OpFlags::FAILOK).create(true),
-        };
+        let state = if is_wanted && !self.is_dry { State::Unsent } else { State::Skipped };
+        let mut writer = ObjectWriter { pool, name, keeps: self.keeps, state };
+        let written = self.content(&mut writer).await;
+        if let State::Staged(staging) = writer.state {
+            staging.discard().await;
+        }
+        written
+    }
+
+    /// Reads an object's sections, and hands them on as requests.
+    async fn content(&mut self, writer: &mut ObjectWriter) -> Result<(), Errno> {
+        let mut request = Op::write();
         let mut request_bytes = 0;
-        let mut writes = is_wanted && !self.is_dry;
         loop {
             let (kind, bytes) = self.sections.next().inspect_err(|e| {
                 aside(&format!("Error reading section: {}", e.negated()));
@@ -330,15 +337,13 @@ impl Import<'_> {
             if is_end || request_bytes > REQUEST_BYTES || request.ops.len() > REQUEST_OPS {
                 let full = std::mem::replace(&mut request, Op::write());
                 request_bytes = 0;
-                if writes && !full.ops.is_empty() {
-                    match pool.operate(name.clone(), full).await {
-                        Ok(_) => {}
-                        // Somebody has made it meanwhile.
-                        Err(Errno::EEXIST) if self.keeps => writes = false,
-                        Err(e) => {
-                            aside(&format!("write failed: {}", why(e)));
-                            return Err(e);
-                        }
+                match writer.send(full, is_end).await {
+                    Ok(()) => {}
+                    // Somebody has made it meanwhile.
+                    Err(Errno::EEXIST) if self.keeps => writer.state = State::Skipped,
+                    Err(e) => {
+                        aside(&format!("write failed: {}", why(e)));
+                        return Err(e);
                     }
                 }
             }
@@ -351,6 +356,61 @@ impl Import<'_> {
             request_bytes += bytes.len();
         }
     }
+}
+
+/// Writes one imported object. The former one goes in the request that brings all of the new one, so a
+/// damaged stream leaves it whole.
+struct ObjectWriter {
+    pool: Pool<Cluster>,
+    name: Bytes,
+    /// An existing object stays.
+    keeps: bool,
+    state: State,
+}
+
+/// Where an object's requests go.
+enum State {
+    Skipped,
+    Unsent,
+    Staged(Box<Staging>),
+    InPlace,
+}
+
+impl ObjectWriter {
+    async fn send(&mut self, content: Op, is_last: bool) -> Result<(), Errno> {
+        match &mut self.state {
+            State::Skipped => {}
+            State::Unsent => {
+                if !is_last
+                    && let Some(staging) =
+                        Staging::begin(&self.pool, &self.name, creation(content.clone(), false)).await?
+                {
+                    self.state = State::Staged(Box::new(staging));
+                    return Ok(());
+                }
+                self.state = State::InPlace;
+                self.pool.operate(self.name.clone(), creation(content, self.keeps)).await?;
+            }
+            _ if content.ops.is_empty() => {}
+            State::Staged(staging) => staging.write(content).await?,
+            State::InPlace => {
+                self.pool.operate(self.name.clone(), content).await?;
+            }
+        }
+
+        if is_last && let State::Staged(staging) = std::mem::replace(&mut self.state, State::Skipped) {
+            let guard = if self.keeps { Op::write().create(true) } else { Op::write() };
+            staging.commit(guard).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The request that creates an object with this content. An existing one is replaced, or with `keeps` the
+/// request fails.
+fn creation(content: Op, keeps: bool) -> Op {
+    let start = if keeps { Op::write() } else { Op::write().remove().last_flags(OpFlags::FAILOK) };
+    content.ops.into_iter().fold(start.create(true), Op::with)
 }
 
 /// Adds the operations that write one section of an object.

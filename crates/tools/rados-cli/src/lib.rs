@@ -17,6 +17,7 @@ mod pools;
 mod print;
 mod runs;
 mod snaps;
+mod staging;
 mod watch;
 mod word;
 mod work;

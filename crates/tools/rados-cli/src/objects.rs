@@ -3,6 +3,7 @@
 use super::fail::{Fail, errno, why};
 use super::options::not_integer;
 use super::print::shown;
+use super::staging::Staging;
 use super::word::{Word, bytes_of};
 use super::work::{Work, pool_named, send};
 use bytes::Bytes;
@@ -17,6 +18,8 @@ use types::{SnapId, Utime};
 
 /// Requests of one transfer that are on their way at once.
 const AHEAD: usize = 4;
+/// `put` changes an existing object in one request up to this size. OSDs take 90 MiB by default.
+const ONE_REQUEST_MAX: usize = 64 << 20;
 
 pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
     let (name, (object, args)) = (w.pool()?.0.to_owned(), w.object(1)?);
@@ -69,56 +72,167 @@ async fn copy_out(
 /// Input in pieces. The last one is empty.
 struct Input {
     path: Word,
-    from: Box<dyn Read>,
+    /// `None` for the standard input.
+    file: Option<File>,
+    /// The file's length when it was opened.
+    length: u64,
     size: u64,
+    /// Pieces that were read ahead.
+    ahead: VecDeque<Bytes>,
 }
 
 impl Input {
     /// None when there is no such file. Stock says so and ends without an error.
     fn open(path: &Word, size: u64) -> Option<Input> {
-        let from: Box<dyn Read> = if path == "-" {
-            Box::new(io::stdin().lock())
+        let file = if path == "-" {
+            None
         } else {
             let say = |e: &io::Error| aside(&format!("error reading input file {path}: {}", why(errno(e))));
-            Box::new(File::open(path.path()).inspect_err(say).ok()?)
+            Some(File::open(path.path()).inspect_err(say).ok()?)
         };
-        Some(Input { path: path.clone(), from, size })
+
+        let mut input = Input { path: path.clone(), file, length: 0, size, ahead: VecDeque::new() };
+        input.length = input.present_length();
+        Some(input)
     }
+
+    /// 0 for all but regular files.
+    fn present_length(&self) -> u64 {
+        let found = self.file.as_ref().and_then(|file| file.metadata().ok());
+        found.filter(|found| found.is_file()).map_or(0, |found| found.len())
+    }
+
     fn piece(&mut self) -> Result<Bytes, Errno> {
-        let mut piece = Vec::new();
-        match self.from.by_ref().take(self.size).read_to_end(&mut piece) {
-            Ok(_) => Ok(piece.into()),
-            Err(e) => {
-                aside(&format!("error reading input file {}: {}", self.path, why(errno(&e))));
-                Err(errno(&e))
-            }
+        match self.ahead.pop_front() {
+            Some(piece) => Ok(piece),
+            None => self.read(),
         }
+    }
+
+    fn read(&mut self) -> Result<Bytes, Errno> {
+        let mut piece = Vec::new();
+        let read = match &self.file {
+            Some(file) => file.take(self.size).read_to_end(&mut piece),
+            None => io::stdin().lock().take(self.size).read_to_end(&mut piece),
+        };
+        if let Err(e) = read {
+            aside(&format!("error reading input file {}: {}", self.path, why(errno(&e))));
+            return Err(errno(&e));
+        }
+
+        if (piece.len() as u64) < self.size && self.present_length() < self.length {
+            aside(&format!("error reading input file {}: it was truncated meanwhile", self.path));
+            return Err(Errno::EIO);
+        }
+        Ok(piece.into())
+    }
+
+    /// Reads ahead until more than `limit` bytes wait. True when the input ends before that.
+    fn ends_within(&mut self, limit: usize) -> Result<bool, Errno> {
+        let mut waiting: usize = self.ahead.iter().map(Bytes::len).sum();
+        while waiting <= limit {
+            if self.ahead.back().is_some_and(Bytes::is_empty) {
+                return Ok(true);
+            }
+            let piece = self.read()?;
+            waiting += piece.len();
+            self.ahead.push_back(piece);
+        }
+        Ok(false)
     }
 }
 
 pub async fn put(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
-    let Some(input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
-    let done = copy_in(&pool, &object, input, w.options.offset).await;
+    let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
+    let done = put_object(&pool, &object, &mut input, w.options.offset).await;
     done.map_err(|e| Fail::with(format_args!("error putting {name}/{}", shown(&object)), e))
 }
 
-/// Writes an object piece by piece. Without an offset they replace what was there.
+/// Writes the input to an object. An existing one changes in one step, and only once all input is read.
+async fn put_object(
+    pool: &Pool<rados::Cluster>,
+    object: &Bytes,
+    input: &mut Input,
+    offset: Option<u64>,
+) -> Result<(), Errno> {
+    let is_one_piece = input.ends_within(input.size as usize)?;
+    if is_one_piece || pool.snap != SnapId::HEAD || pool.stat(object.clone()).await == Err(Errno::ENOENT) {
+        return copy_in(pool, object, input, offset).await;
+    }
+
+    if input.ends_within(ONE_REQUEST_MAX)? {
+        let whole = input.ahead.make_contiguous().concat();
+        match pool.operate(object.clone(), first_write(whole.into(), offset)).await {
+            // `osd_max_write_size` is smaller.
+            Err(Errno::EMSGSIZE) => {}
+            written => return written.map(drop),
+        }
+    }
+    put_staged(pool, object, input, offset).await
+}
+
+/// Writes to a copy of the object, which then replaces it. The copy brings the xattrs and the omap along.
+async fn put_staged(
+    pool: &Pool<rados::Cluster>,
+    object: &Bytes,
+    input: &mut Input,
+    offset: Option<u64>,
+) -> Result<(), Errno> {
+    // An object that cannot be examined cannot be copied either, which `Staging::begin` reports.
+    let found = pool.operate(object.clone(), Op::read().stat()).await;
+    let version = found.map_or(0, |answer| answer.user_version);
+    let former = pool.object(object.clone());
+    let copy = Op::write().copy_from(&former.name, &former.locator, SnapId::HEAD, 0);
+    let Some(mut staging) = Staging::begin(pool, object, copy).await? else {
+        return copy_in(pool, object, input, offset).await;
+    };
+
+    match fill(&mut staging, input, offset).await {
+        Ok(()) => staging.commit(Op::write().assert_version(version)).await,
+        Err(e) => {
+            staging.discard().await;
+            Err(e)
+        }
+    }
+}
+
+async fn fill(staging: &mut Staging, input: &mut Input, offset: Option<u64>) -> Result<(), Errno> {
+    let first = input.piece()?;
+    let mut at = offset.unwrap_or(0).saturating_add(first.len() as u64);
+    staging.write(first_write(first, offset)).await?;
+
+    loop {
+        let piece = input.piece()?;
+        if piece.is_empty() {
+            return Ok(());
+        }
+        let length = piece.len() as u64;
+        staging.write(Op::write().write_at(at, piece)).await?;
+        at = at.saturating_add(length);
+    }
+}
+
+/// The request for the beginning of the input. Without an offset it replaces what was there.
+fn first_write(data: Bytes, offset: Option<u64>) -> Op {
+    match offset {
+        None => Op::write().write_full(data),
+        Some(start) if data.is_empty() => Op::write().write_full(data).truncate(start),
+        Some(start) => Op::write().write_at(start, data),
+    }
+}
+
+/// Writes an object in place, piece by piece.
 async fn copy_in(
     pool: &Pool<rados::Cluster>,
     object: &Bytes,
-    mut input: Input,
+    input: &mut Input,
     offset: Option<u64>,
 ) -> Result<(), Errno> {
-    let start = offset.unwrap_or(0);
     let first = input.piece()?;
-    let mut at = start.saturating_add(first.len() as u64);
-    let op = match (offset, first.is_empty()) {
-        (None, _) => Op::write().write_full(first),
-        (Some(_), true) => Op::write().write_full(first).truncate(start),
-        (Some(_), false) => Op::write().write_at(start, first),
-    };
-    pool.operate(object.clone(), op).await?;
+    let mut at = offset.unwrap_or(0).saturating_add(first.len() as u64);
+    pool.operate(object.clone(), first_write(first, offset)).await?;
+
     // The others need not wait for each other: writes of one client to one object keep their order.
     let mut waiting = VecDeque::new();
     loop {
