@@ -1,7 +1,7 @@
 //! A pool's images: their names and ids, making, renaming and removing them, the trash, namespaces.
 //!
-//! Each step of a change leaves something that can be continued: an image whose removal was interrupted is
-//! still listed, and removing it again ends well.
+//! Each step of a change leaves something that can be continued. An image moves to the trash before it loses
+//! its first object, as with librbd, so it never opens with holes. Removing it again by its name ends well.
 
 use crate::header::{Header, Rbd, Snap, input};
 use crate::layout::{Layout, ORDERS};
@@ -52,6 +52,8 @@ const BY_USERS: &[u8] = &[0, 4];
 pub(crate) const TRASHED_BY_MIRRORING: u8 = 1;
 /// The source of a migration waits there, too.
 pub(crate) const TRASHED_BY_MIGRATION: u8 = 2;
+/// An image passes through the trash while it is removed.
+const TRASHED_BY_REMOVAL: u8 = 3;
 
 /// How a new image is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -346,6 +348,34 @@ pub(crate) async fn id_to_remove<R: Rados>(pool: &Pool<R>, name: &str) -> Result
     if has_lost_header || is_moving { Ok(id) } else { Err(Errno::ENOENT) }
 }
 
+/// The images that had this name, and have left the directory for a removal that has not ended.
+async fn unfinished_removals<R: Rados>(pool: &Pool<R>, name: &str) -> Result<Vec<String>, Errno> {
+    let entries = match trash(pool).await {
+        Err(Errno::EPERM) => return Ok(Vec::new()),
+        entries => entries?,
+    };
+
+    let mut ids = Vec::new();
+    for (id, entry) in entries {
+        // An image whose removal ended at its first step is still listed, perhaps under a new name.
+        if entry.source == TRASHED_BY_REMOVAL
+            && entry.name == name
+            && name_of(pool, &id).await == Err(Errno::ENOENT)
+        {
+            ids.push(id);
+        }
+    }
+    Ok(ids)
+}
+
+/// The id of the image that a removal by this name means: the listed one, or else one that is half removed.
+pub(crate) async fn find_for_removal<R: Rados>(pool: &Pool<R>, name: &str) -> Result<String, Errno> {
+    match id_to_remove(pool, name).await {
+        Err(Errno::ENOENT) => unfinished_removals(pool, name).await?.pop().ok_or(Errno::ENOENT),
+        found => found,
+    }
+}
+
 /// Removes an image. ENOTEMPTY while it has snapshots, EBUSY while somebody has it open or it is migrating.
 /// An error of `progress` ends it; it can be continued.
 pub async fn remove<R: Host, P: GoOn>(
@@ -353,7 +383,7 @@ pub async fn remove<R: Host, P: GoOn>(
     name: &str,
     progress: impl Fn(u64, u64) -> P,
 ) -> Result<(), Errno> {
-    let id = id_to_remove(pool, name).await?;
+    let id = find_for_removal(pool, name).await?;
     remove_image(pool, name, &id, progress).await
 }
 
@@ -364,28 +394,87 @@ pub async fn remove_image<R: Host, P: GoOn>(
     id: &str,
     progress: impl Fn(u64, u64) -> P,
 ) -> Result<(), Errno> {
-    let is_there = match id_of(pool, name).await {
+    let is_listed = match id_of(pool, name).await {
         Ok(there) => there == id,
         // Of all its parts the entry in the directory goes last.
-        Err(Errno::ENOENT) => name_of(pool, id).await? == name,
+        Err(Errno::ENOENT) => match name_of(pool, id).await {
+            Err(Errno::ENOENT) => false,
+            listed => listed? == name,
+        },
         Err(e) => return Err(e),
     };
-    if !is_there {
+    if !is_listed && !is_half_removed(pool, name, id).await? {
         return Err(Errno::ENOENT);
     }
-    remove_content(pool, id, None, progress).await?;
-    remove_parts(pool, name, id).await
+    remove_from(pool, is_listed.then_some(name), id, progress).await
 }
 
-async fn remove_content<R: Host, P: GoOn>(
+/// Whether this image is among the [`unfinished_removals`] of its name.
+pub(crate) async fn is_half_removed<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<bool, Errno> {
+    Ok(unfinished_removals(pool, name).await?.iter().any(|other| other == id))
+}
+
+/// Removes the image that is listed as `name`, or without a name one of the trash.
+async fn remove_from<R: Host, P: GoOn>(
     pool: &Pool<R>,
+    name: Option<&str>,
     id: &str,
-    in_trash: Option<&TrashImage>,
     progress: impl Fn(u64, u64) -> P,
 ) -> Result<(), Errno> {
+    let is_in_trash = remove_content(pool, name, id, progress).await?;
+
+    // Once the image is in the trash, its name may be another image's.
+    remove_parts(pool, name.filter(|_| !is_in_trash).unwrap_or_default(), id).await?;
+    if is_in_trash { leave_trash(pool, id).await } else { Ok(()) }
+}
+
+/// Sees to it that an image can be neither opened by its name nor restored: it is about to lose its data.
+/// `name` is the one that it is listed by. False for a user who has no right to the trash, and so must remove
+/// the image where it is.
+async fn withdraw<R: Rados>(pool: &Pool<R>, name: Option<&str>, id: &str) -> Result<bool, Errno> {
+    // A full pool needs the removal most, and may have no object for its trash yet.
+    let pool = &Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
+
+    if let Some(name) = name {
+        match trash_move_by(TRASHED_BY_REMOVAL, pool, name, id, name, Duration::ZERO).await {
+            Err(Errno::EPERM) => return Ok(false),
+            moved => moved?,
+        }
+    }
+
+    let entry = trash_entry(pool, id).await?;
+    if entry.state == state::MOVING {
+        finish_unlisting(pool, id).await?;
+    }
+    set_trash_state(pool, id, state::REMOVING, entry.state).await?;
+    Ok(true)
+}
+
+/// Takes an image off the directory, where an interrupted move to the trash may have left it.
+async fn finish_unlisting<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
+    let name = match name_of(pool, id).await {
+        Err(Errno::ENOENT) => return Ok(()),
+        name => name?,
+    };
+
+    match id_of(pool, &name).await {
+        Ok(named) if named == id => ignore(Errno::ENOENT, pool.remove(names::id(&name)).await)?,
+        Ok(_) | Err(Errno::ENOENT) => {}
+        Err(e) => return Err(e),
+    }
+    leave(pool, &name, id).await
+}
+
+/// Removes an image's snapshots and data. True when the image is in the trash afterwards.
+async fn remove_content<R: Host, P: GoOn>(
+    pool: &Pool<R>,
+    name: Option<&str>,
+    id: &str,
+    progress: impl Fn(u64, u64) -> P,
+) -> Result<bool, Errno> {
     let header = match Header::load(pool, id, true).await {
         // An earlier removal came this far.
-        Err(Errno::ENOENT) => return Ok(()),
+        Err(Errno::ENOENT) => return Ok(name.is_none()),
         header => header?,
     };
     if header.migration.is_some() {
@@ -428,16 +517,10 @@ async fn remove_content<R: Host, P: GoOn>(
         image.remove_user_snaps(|_| false).await?;
         image.remove_mirror_snaps(|_| true).await?;
 
-        if let Some(entry) = in_trash {
-            // From its first deleted object on, it must not be restored. So all refusals come first.
-            drop(image.alone_for_removal().await?);
-            match set_trash_state(pool, id, state::REMOVING, entry.state).await {
-                // A full pool needs the removal most.
-                Ok(()) | Err(Errno::ENOSPC | Errno::EDQUOT) => {}
-                Err(e) => return Err(e),
-            }
-        }
-        image.remove_data(progress).await
+        // What follows cannot be undone, so all refusals come first.
+        drop(image.alone_for_removal().await?);
+        let is_in_trash = withdraw(pool, name, id).await?;
+        image.remove_data(progress).await.map(|()| is_in_trash)
     };
     let removed = removed.await;
     image.close().await?;
@@ -565,11 +648,31 @@ pub(crate) async fn trash_move_by<R: Rados>(
         e.put(id);
         e.put(&entry);
     });
-    ignore(Errno::EEXIST, pool.operate(names::TRASH, add).await.map(drop))?;
+    match pool.operate(names::TRASH, add).await {
+        Err(Errno::EEXIST) => take_over_move(pool, id, &entry).await?,
+        added => drop(added?),
+    }
+
     ignore(Errno::ENOENT, pool.remove(names::id(name)).await)?;
     leave(pool, name, id).await?;
     // (Somebody may have emptied the trash meanwhile.)
     ignore(Errno::ENOENT, set_trash_state(pool, id, state::NORMAL, state::MOVING).await)
+}
+
+/// Replaces the entry that an interrupted move has left, if the old or the new one is a removal's. Otherwise
+/// a removal would delete an image that was to be kept in the trash, or not find its own.
+async fn take_over_move<R: Rados>(pool: &Pool<R>, id: &str, entry: &TrashImage) -> Result<(), Errno> {
+    let former = match trash_entry(pool, id).await {
+        Err(Errno::ENOENT) => return Ok(()),
+        former => former?,
+    };
+    if former.state == state::REMOVING || ![former.source, entry.source].contains(&TRASHED_BY_REMOVAL) {
+        return Ok(());
+    }
+
+    // The class has no method for this, and on stock's OSDs a call does not see the one before it.
+    let pair = (Bytes::from(format!("id_{id}")), denc::to_bytes(entry, denc::Features::ALL));
+    pool.operate(names::TRASH, Op::write().omap_set(&[pair].into())).await.map(drop)
 }
 
 /// Takes an image out of the trash; an empty name is the one that it had. EINVAL for a migration's source,
@@ -640,9 +743,7 @@ pub async fn trash_remove<R: Host, P: GoOn>(
     if entry.deferment_end_time > pool.rados.now() && !force {
         return Err(Errno::EPERM);
     }
-    remove_content(pool, id, Some(&entry), progress).await?;
-    remove_parts(pool, "", id).await?;
-    leave_trash(pool, id).await
+    remove_from(pool, None, id, progress).await
 }
 
 /// Removes those that users moved to the trash, and that may go by then. One that cannot go yet is tried

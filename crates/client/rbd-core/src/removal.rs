@@ -13,7 +13,7 @@ pub async fn remove<R: Host, P: GoOn>(
     name: &str,
     progress: impl Fn(u64, u64) -> P,
 ) -> Result<(), Errno> {
-    let id = directory::id_to_remove(pool, name).await?;
+    let id = directory::find_for_removal(pool, name).await?;
     remove_image(pool, name, &id, progress).await
 }
 
@@ -25,7 +25,7 @@ pub async fn remove_image<R: Host, P: GoOn>(
     progress: impl Fn(u64, u64) -> P,
 ) -> Result<(), Errno> {
     let option = overrides::in_force(pool, id).await?;
-    if option("rbd_move_to_trash_on_remove") != "true" {
+    if option("rbd_move_to_trash_on_remove") != "true" || directory::is_half_removed(pool, name, id).await? {
         return directory::remove_image(pool, name, id, progress).await;
     }
 

@@ -3,8 +3,9 @@
 
 use crate::sea::Sea;
 use bytes::Bytes;
+use messages::OsdFlags;
 use rados_core::Pool;
-use rbd_core::{Create, Image, Open, directory};
+use rbd_core::{Create, Image, Open, directory, group, removal};
 use std::time::Duration;
 use types::Errno;
 
@@ -74,18 +75,123 @@ fn assert_nothing_is_left(sea: &Sea, id: &str) {
     assert_eq!(left, Vec::<String>::new());
 }
 
+/// The pool as the commands that free space use it.
+fn trying(pool: &Pool<Sea>) -> Pool<Sea> {
+    Pool { flags: OsdFlags::FULL_TRY, ..pool.clone() }
+}
+
+async fn remove(pool: &Pool<Sea>) -> Result<(), Errno> {
+    removal::remove(&trying(pool), NAME, |_, _| ()).await
+}
+
+async fn assert_whole_or_absent(pool: &Pool<Sea>) {
+    match content(pool, None).await {
+        Ok(found) => assert!(found == filled(NEWEST, SIZE), "it opens with holes"),
+        Err(e) => assert_eq!(e, Errno::ENOENT),
+    }
+}
+
 #[test]
-fn an_interrupted_removal_can_be_finished() {
-    let (start, id) = cluster(1, &[]);
-    let remove = async |pool: &Pool<Sea>| directory::remove(pool, NAME, |_, _| ()).await;
+fn an_interrupted_removal_leaves_no_image_with_holes_and_can_be_finished() {
+    for is_full in [false, true] {
+        let (start, id) = cluster(1, &[]);
+        if is_full {
+            start.fill();
+        }
+
+        kill_at_each_step(&start, remove, async |sea: &Sea| {
+            let pool = sea.pool();
+            assert_whole_or_absent(&pool).await;
+
+            assert!(matches!(remove(&pool).await, Ok(()) | Err(Errno::ENOENT)));
+            assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
+            assert_eq!(directory::list(&pool).await.unwrap().len(), 0);
+            assert_nothing_is_left(sea, &id);
+        });
+    }
+}
+
+#[test]
+fn an_interrupted_removal_is_restored_whole_or_not_at_all() {
+    let (start, id) = cluster(7, &[]);
 
     kill_at_each_step(&start, remove, async |sea: &Sea| {
         let pool = sea.pool();
-        assert!(matches!(remove(&pool).await, Ok(()) | Err(Errno::ENOENT)));
-        assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
-        assert_eq!(directory::list(&pool).await.unwrap().len(), 0);
-        assert_nothing_is_left(sea, &id);
+        if directory::trash_restore(&pool, &id, NAME).await.is_ok() {
+            assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)), "it came back with holes");
+        }
     });
+}
+
+#[test]
+fn the_end_of_an_interrupted_removal_spares_a_new_image_of_its_name() {
+    let (start, id) = cluster(8, &[]);
+
+    kill_at_each_step(&start, remove, async |sea: &Sea| {
+        let pool = sea.pool();
+        if directory::list(&pool).await.unwrap().contains_key(NAME) {
+            return;
+        }
+        let new = directory::create(&pool, NAME, SIZE, &Create::default()).await.unwrap();
+
+        let finished = removal::remove_image(&pool, NAME, &id, |_, _| ()).await;
+        assert!(matches!(finished, Ok(()) | Err(Errno::ENOENT)));
+        assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
+        assert_eq!(directory::id_of(&pool, NAME).await, Ok(new));
+    });
+}
+
+/// A cluster whose image has its entry in the trash, and is otherwise untouched by its removal.
+fn barely_removed(seed: u64) -> (Sea, String) {
+    let (start, id) = cluster(seed, &[]);
+    let killed_after = |changes| {
+        let sea = start.fork(seed);
+        assert_eq!(sea.run_for(changes, remove(&sea.pool())), None);
+        sea.after_a_crash()
+    };
+    let has_entry = |sea: &Sea| sea.run(directory::trash_entry(&sea.pool(), &id)).is_ok();
+    let sea = (1..).map(killed_after).find(has_entry).unwrap();
+    (sea, id)
+}
+
+#[test]
+fn an_image_that_is_kept_after_an_interrupted_removal_survives_a_removal_of_its_former_name() {
+    for is_renamed in [false, true] {
+        let (sea, id) = barely_removed(9);
+        let pool = sea.pool();
+        sea.run(async {
+            if is_renamed {
+                directory::rename(&pool, NAME, "other").await.unwrap();
+                assert_eq!(remove(&pool).await, Err(Errno::ENOENT));
+                directory::rename(&pool, "other", NAME).await.unwrap();
+            } else {
+                directory::trash_move(&pool, NAME, Duration::ZERO).await.unwrap();
+                assert_eq!(remove(&pool).await, Err(Errno::ENOENT));
+                directory::trash_restore(&pool, &id, NAME).await.unwrap();
+            }
+            assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)));
+        });
+    }
+}
+
+#[test]
+fn an_image_that_is_still_listed_gets_no_holes_from_its_removal_from_the_trash() {
+    let (start, id) = barely_removed(10);
+    let purge = async |pool: &Pool<Sea>| directory::trash_remove(pool, &id, true, |_, _| ()).await;
+
+    kill_at_each_step(&start, purge, async |sea: &Sea| assert_whole_or_absent(&sea.pool()).await);
+}
+
+#[test]
+fn a_removal_that_cannot_be_noted_in_the_trash_deletes_nothing() {
+    let (sea, id) = cluster(11, &[]);
+    let pool = sea.pool();
+    sea.run(directory::trash_move(&pool, NAME, Duration::ZERO)).unwrap();
+    let before = sea.objects();
+
+    sea.refuse_trash();
+    assert_eq!(sea.run(directory::trash_remove(&pool, &id, true, |_, _| ())), Err(Errno::ENOSPC));
+    assert_eq!(sea.objects(), before);
 }
 
 #[test]
@@ -189,5 +295,102 @@ fn an_interrupted_shrinking_keeps_what_is_to_stay() {
 
         assert_eq!(shrink(&pool).await, Ok(()));
         assert!(content(&pool, None).await == Ok(filled(NEWEST, SMALLER)));
+    });
+}
+
+#[test]
+fn an_interrupted_flattening_keeps_the_clone_whole() {
+    let (start, _) = cluster(12, &["parent"]);
+    start.run(async {
+        let pool = start.pool();
+        directory::rename(&pool, NAME, "base").await.unwrap();
+        let base = Image::open(&pool, "base", &Open::default()).await.unwrap();
+        base.clone_to("parent", &pool, NAME, &Create { order: 12, ..Create::default() }, 2).await.unwrap();
+        base.close().await.unwrap();
+    });
+    let flatten = async |pool: &Pool<Sea>| {
+        let image = open(pool).await?;
+        if image.parent().is_some() {
+            image.flatten(|_, _| ()).await?;
+        }
+        image.close().await
+    };
+
+    kill_at_each_step(&start, flatten, async |sea: &Sea| {
+        let pool = sea.pool();
+        assert!(content(&pool, None).await == Ok(filled(AT_SNAPSHOT, SIZE)));
+
+        assert_eq!(flatten(&pool).await, Ok(()));
+        assert!(content(&pool, None).await == Ok(filled(AT_SNAPSHOT, SIZE)));
+    });
+}
+
+#[test]
+fn an_interrupted_sparsification_changes_no_byte() {
+    let (start, _) = cluster(13, &["kept"]);
+    let wanted = Bytes::from([filled(0, SIZE / 2), filled(NEWEST, SIZE / 2)].concat());
+    start.run(async {
+        let image = open(&start.pool()).await.unwrap();
+        image.write(0, wanted.clone()).await.unwrap();
+        image.close().await.unwrap();
+    });
+    let sparsify = async |pool: &Pool<Sea>| {
+        let image = open(pool).await?;
+        image.sparsify(4096, |_, _| ()).await?;
+        image.close().await
+    };
+
+    kill_at_each_step(&start, sparsify, async |sea: &Sea| {
+        let pool = sea.pool();
+        assert!(content(&pool, None).await == Ok(wanted.clone()));
+        assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
+
+        assert_eq!(sparsify(&pool).await, Ok(()));
+        assert!(content(&pool, None).await == Ok(wanted.clone()));
+    });
+}
+
+#[test]
+fn an_interrupted_rollback_of_a_group_can_be_repeated() {
+    let (start, id) = cluster(14, &[]);
+    let snapshot = start.run(async {
+        let pool = start.pool();
+        group::create(&pool, "group").await.unwrap();
+        let group_id = group::id_of(&pool, "group").await.unwrap();
+        group::image_add(&pool, &group_id, &pool, &id).await.unwrap();
+        group::snap_create(&pool, &group_id, "kept").await.unwrap();
+
+        let image = open(&pool).await.unwrap();
+        image.write(0, filled(0xff, SIZE)).await.unwrap();
+        image.close().await.unwrap();
+        group::snap_named(&pool, &group_id, "kept").await.unwrap()
+    });
+    let roll_back = async |pool: &Pool<Sea>| group::snap_rollback(pool, &snapshot, |_, _| ()).await;
+
+    kill_at_each_step(&start, roll_back, async |sea: &Sea| {
+        let pool = sea.pool();
+        assert_eq!(roll_back(&pool).await, Ok(()));
+        assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)));
+    });
+}
+
+#[test]
+fn an_interrupted_encryption_keeps_the_snapshots_and_can_be_repeated() {
+    const HEADER: u64 = 2 << 12;
+    let (start, _) = cluster(15, &["kept"]);
+    let encrypt = async |pool: &Pool<Sea>| {
+        let key: Vec<u8> = (0..64).collect();
+        let volume = luks::Volume { data_offset: HEADER, sectors: luks::Sectors::new(512, &key).unwrap() };
+        let image = open(pool).await?;
+        image.encrypt(filled(0xff, HEADER), volume).await?;
+        image.close().await
+    };
+
+    kill_at_each_step(&start, encrypt, async |sea: &Sea| {
+        let pool = sea.pool();
+        assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
+
+        assert_eq!(encrypt(&pool).await, Ok(()));
+        assert!(content(&pool, None).await.unwrap().starts_with(&filled(0xff, HEADER)));
     });
 }

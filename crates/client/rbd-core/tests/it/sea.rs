@@ -30,6 +30,8 @@ pub struct Cluster {
     pub snaps: u64,
     pub removed_snaps: Vec<SnapId>,
     pub writes: u32,
+    /// No space is left even for changes of the trash.
+    pub refuses_trash: bool,
 }
 
 struct Inner {
@@ -49,7 +51,13 @@ pub struct Sea(Rc<Inner>);
 
 impl Sea {
     pub fn new(seed: u64) -> Sea {
-        let cluster = Cluster { osd: Harness::new(), snaps: 0, removed_snaps: Vec::new(), writes: 0 };
+        let cluster = Cluster {
+            osd: Harness::new(),
+            snaps: 0,
+            removed_snaps: Vec::new(),
+            writes: 0,
+            refuses_trash: false,
+        };
         Sea::client(Rc::new(RefCell::new(cluster)), seed)
     }
     fn client(cluster: Rc<RefCell<Cluster>>, seed: u64) -> Sea {
@@ -78,8 +86,9 @@ impl Sea {
     /// A client of a copy of the cluster.
     pub fn fork(&self, seed: u64) -> Sea {
         let cluster = self.0.cluster.borrow();
-        let Harness { version, last_user_version, .. } = cluster.osd;
-        let osd = Harness { store: cluster.osd.store.clone(), version, last_user_version, ..Harness::new() };
+        let Harness { version, last_user_version, full, .. } = cluster.osd;
+        let store = cluster.osd.store.clone();
+        let osd = Harness { store, version, last_user_version, full, ..Harness::new() };
         let copy = Cluster { osd, removed_snaps: cluster.removed_snaps.clone(), ..*cluster };
         Sea::client(Rc::new(RefCell::new(copy)), seed)
     }
@@ -98,6 +107,14 @@ impl Sea {
     /// From now on, changes of data wait for all other requests.
     pub fn slow_down(&self) {
         self.0.is_slow.set(true);
+    }
+    /// From now on, the pools refuse all that takes space.
+    pub fn fill(&self) {
+        self.0.cluster.borrow_mut().osd.full = osd_ops::PoolFull::Quota;
+    }
+    /// From now on, changes of the trash get ENOSPC.
+    pub fn refuse_trash(&self) {
+        self.0.cluster.borrow_mut().refuses_trash = true;
     }
     /// Moves this client's clock forward.
     pub fn advance(&self, seconds: u32) {
@@ -183,6 +200,10 @@ impl Cluster {
         let name = std::str::from_utf8(&ask.object.name).expect("names of images are text");
         let name =
             &if ask.object.locator.pool == OTHER_POOL { format!("other/{name}") } else { name.to_owned() };
+        if self.refuses_trash && name == "rbd_trash" && ask.flags.has(OsdFlags::WRITE) {
+            return Answer { result: types::Errno::ENOSPC.negated(), ..Answer::default() };
+        }
+
         let lone = self.lone_calls(name, &ask);
         self.osd.snapc = ask.snapc;
         self.osd.flags = ask.flags;
