@@ -6,6 +6,7 @@ use super::fail::{Done, Fail, Tried, io_errno};
 use super::image::how;
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
+use super::undo::Undo;
 use bytes::Bytes;
 use rados::{Local, Pool};
 use rbd::stream::{self, DIFFS, IMAGE as BANNER, Property, Record, Version, runs};
@@ -108,11 +109,13 @@ struct Writes {
     image: LocalImage,
     running: JoinSet<Result<(), Errno>>,
     piece: usize,
+    /// Whether the image may have changed.
+    has_begun: bool,
 }
 
 impl Writes {
     fn new(image: &LocalImage, piece: u64) -> Writes {
-        Writes { image: image.clone(), running: JoinSet::new(), piece: piece as usize }
+        Writes { image: image.clone(), running: JoinSet::new(), piece: piece as usize, has_begun: false }
     }
     async fn next(&mut self) -> Result<(), Errno> {
         match self.running.join_next().await {
@@ -121,6 +124,7 @@ impl Writes {
         }
     }
     async fn room(&mut self) -> Result<(), Errno> {
+        self.has_begun = true;
         if self.running.len() >= AT_ONCE { self.next().await } else { Ok(()) }
     }
     /// Writes what is not zero, and with `zeros` also those.
@@ -143,11 +147,18 @@ impl Writes {
         self.running.spawn_local(async move { image.write_zeroes(offset, length).await });
         Ok(())
     }
+    async fn grow(&mut self, size: u64) -> Result<(), Errno> {
+        self.finish().await?;
+        self.has_begun = true;
+        self.image.resize(size, false, |_, _| ()).await
+    }
+    /// Waits for all writes, also after one has failed.
     async fn finish(&mut self) -> Result<(), Errno> {
+        let mut result = Ok(());
         while !self.running.is_empty() {
-            self.next().await?;
+            result = result.and(self.next().await);
         }
-        Ok(())
+        result
     }
 }
 
@@ -290,7 +301,11 @@ impl Import<'_> {
             }
             let all = source.with(stream::number).await?;
             for i in 0..all {
-                apply(image, source, Version::Two, self.piece, &|_, _| ()).await?;
+                let mut writes = Writes::new(image, self.piece);
+                let end = read_diff(image, source, Version::Two, Some(&mut writes), &|_, _| ()).await?;
+                writes.finish().await?;
+                end.shrink(image).await?;
+                end.take_snapshot(image).await?;
                 self.progress.step(i + 1, all);
             }
             Ok(())
@@ -321,7 +336,7 @@ pub async fn import_diff(call: &Call) -> Done {
             opened.map_err(|e| Fail::new(e, format!("rbd: error opening {path}")).and(failed))?;
         let progress = Progress::new(args, "Importing image diff");
         let step = |done, all| progress.step(done, all);
-        let done = apply(image, &mut source, Version::One, piece, &step).await;
+        let done = apply(image, &path, &mut source, piece, &step).await;
         if done == Err(Errno::ENOEXEC) {
             aside("rbd: invalid or unexpected diff banner");
             return Err(Fail::at(failed, Errno::EINVAL));
@@ -331,21 +346,80 @@ pub async fn import_diff(call: &Call) -> Done {
     .await
 }
 
-/// Applies one diff. ENOEXEC for something else than a diff.
+/// Applies a diff to an image that holds data. After an error the image is as it was.
 async fn apply(
+    image: &LocalImage,
+    path: &str,
+    source: &mut Source,
+    piece: u64,
+    progress: &dyn Fn(u64, u64),
+) -> Result<(), Errno> {
+    // A file can be read twice, so a cut or malformed one is refused before anything is written.
+    if source.length.is_some() {
+        read_diff(image, &mut Source::open(path)?, Version::One, None, &|_, _| ()).await?;
+    }
+
+    let undo = Undo::begin(image).await?;
+    let mut writes = Writes::new(image, piece);
+    let read = read_diff(image, source, Version::One, Some(&mut writes), progress).await;
+    let written = writes.finish().await;
+    let end = match read.and_then(|end| written.map(|()| end)) {
+        Ok(end) => end,
+        Err(e) => {
+            // The first error is the one that matters.
+            let _ = match undo {
+                Some(undo) if writes.has_begun => undo.roll_back().await,
+                Some(undo) => undo.discard().await,
+                None => Ok(()),
+            };
+            return Err(e);
+        }
+    };
+
+    end.shrink(image).await?;
+    // It goes before the diff's own snapshot comes: the image's limit may allow only one more.
+    if let Some(undo) = undo {
+        undo.discard().await?;
+    }
+    end.take_snapshot(image).await
+}
+
+/// The state that a diff leads to.
+struct End {
+    size: u64,
+    snapshot: Option<String>,
+    is_protected: bool,
+}
+
+impl End {
+    /// This comes after all writes, since no rollback gives a clone the end of its parent back.
+    async fn shrink(&self, image: &LocalImage) -> Result<(), Errno> {
+        if self.size < image.size() { image.resize(self.size, true, |_, _| ()).await } else { Ok(()) }
+    }
+
+    async fn take_snapshot(&self, image: &LocalImage) -> Result<(), Errno> {
+        let Some(name) = &self.snapshot else { return Ok(()) };
+        image.snap_create(name).await?;
+        if self.is_protected { image.snap_protect(name).await } else { Ok(()) }
+    }
+}
+
+/// Reads one diff, and starts its writes. Without `writes` it is only checked. ENOEXEC for something else
+/// than a diff.
+async fn read_diff(
     image: &LocalImage,
     source: &mut Source,
     version: Version,
-    piece: u64,
-    progress: &impl Fn(u64, u64),
-) -> Result<(), Errno> {
+    mut writes: Option<&mut Writes>,
+    progress: &dyn Fn(u64, u64),
+) -> Result<End, Errno> {
     if !source.with(move |from| stream::is_next(version.banner(), from)).await? {
         return Err(Errno::ENOEXEC);
     }
-    let (mut writes, mut to, mut is_protected) = (Writes::new(image, piece), None, false);
+
+    let mut end = End { size: image.size(), snapshot: None, is_protected: false };
     loop {
-        let record = source.with(move |from| Record::read(version, from)).await?;
-        match record {
+        match source.with(move |from| Record::read(version, from)).await? {
             Record::From(name) => {
                 if image.header().user_snap(&name).is_err() {
                     aside(&format!("start snapshot '{name}' does not exist in the image, aborting"));
@@ -357,30 +431,45 @@ async fn apply(
                     aside(&format!("end snapshot '{name}' already exists, aborting"));
                     return Err(Errno::EEXIST);
                 }
-                to = Some(name);
+                end.snapshot = Some(name);
             }
-            Record::Protected(is) => is_protected = is,
-            Record::Size(size) if size != image.size() => {
-                writes.finish().await?;
-                image.resize(size, true, |_, _| ()).await?;
+            Record::Protected(is) => end.is_protected = is,
+            Record::Size(size) => {
+                end.size = size;
+                if let Some(writes) = writes.as_mut().filter(|_| size > image.size()) {
+                    writes.grow(size).await?;
+                }
             }
-            Record::Size(_) => {}
-            Record::Write(offset, length) => write(&mut writes, source, offset, length).await?,
-            Record::Zero(offset, length) => writes.zero(offset, length).await?,
+            Record::Write(offset, length) => {
+                if offset.checked_add(length).is_none_or(|last| last > end.size) {
+                    aside(&format!("write of {length} bytes at {offset} is outside of the image, aborting"));
+                    return Err(Errno::EINVAL);
+                }
+                match &mut writes {
+                    Some(writes) => write(writes, source, offset, length).await?,
+                    None => skip(source, length).await?,
+                }
+            }
+            Record::Zero(offset, length) => {
+                if let Some(writes) = &mut writes {
+                    writes.zero(offset, length).await?;
+                }
+            }
+            // Records of version 1 do not say how long they are, so none can be skipped.
+            Record::Unknown(tag, _) if version == Version::One => {
+                aside(&format!("unrecognized tag byte {tag} in stream, aborting"));
+                return Err(Errno::EBADMSG);
+            }
             Record::Unknown(tag, length) => {
                 aside(&format!("unrecognized tag byte {tag} in stream; skipping"));
                 skip(source, length).await?;
             }
-            Record::End => break,
+            Record::End => return Ok(end),
         }
         if let Some(all) = source.length {
             progress(source.position(), all);
         }
     }
-    writes.finish().await?;
-    let Some(to) = to else { return Ok(()) };
-    image.snap_create(&to).await?;
-    if is_protected { image.snap_protect(&to).await } else { Ok(()) }
 }
 
 async fn write(writes: &mut Writes, source: &mut Source, mut offset: u64, length: u64) -> Result<(), Errno> {

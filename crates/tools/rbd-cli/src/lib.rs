@@ -31,6 +31,7 @@ mod snap;
 mod spec;
 mod table;
 mod trash;
+mod undo;
 mod usage;
 mod watch;
 
