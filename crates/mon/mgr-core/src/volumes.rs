@@ -192,7 +192,12 @@ fn volume_of(c: &Cluster<'_>, a: &Ask) -> Result<(String, Option<i32>), (Errno, 
                    before volumes can be deleted";
         return Err((Errno::EPERM, why.to_owned()));
     }
-    fscid.map(|_| (name.clone(), None)).ok_or((Errno::ENOENT, format!("volume {name} doesn't exist")))
+
+    // Without a file system there may still be pools that an interrupted removal has left. The worker looks.
+    if a.file_systems.as_ref().is_some_and(|visible| !visible.contains(&name)) {
+        return Err((Errno::ENOENT, format!("volume {name} doesn't exist")));
+    }
+    Ok((name, None))
 }
 
 fn ask(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, asked: Asked) {
