@@ -301,3 +301,20 @@ pub fn dups_of(e: &LogEntry) -> impl Iterator<Item = LogDup> {
         hash: Some(e.oid.hash),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::Epoch;
+
+    #[test]
+    fn a_trim_gives_back_the_memory_of_a_long_log() {
+        let version = |version| EVersion { epoch: Epoch(1), version };
+        let entries = (1..=10_000).map(|n| LogEntry { version: version(n), ..LogEntry::default() });
+        let mut log = PgLog::from_parts(EVersion::ZERO, entries.collect(), Vec::new());
+
+        log.trim(version(9_750), 0);
+        assert_eq!(log.entries.len(), 250);
+        assert!(log.entries.capacity() <= 1000, "room for {} entries", log.entries.capacity());
+    }
+}

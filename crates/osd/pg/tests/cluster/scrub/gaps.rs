@@ -1,6 +1,7 @@
 //! Objects that copies have lost without a trace: clients are never told that they are absent.
 
 use super::*;
+use messages::{Watch, watch_op};
 use types::{Errno, SnapContext};
 
 fn remove(oid: HObject) -> TxnOp {
@@ -22,6 +23,17 @@ impl Cluster {
         self.ask(object(n), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"new")));
         self.settle();
         object(n).at(SnapId(1))
+    }
+    /// The primary loses a write of `end` to an object that held `new`, and a scrub finds that.
+    fn make_stale(&mut self, n: u32) {
+        let name = Bytes::from_static(osd_ops::info::OI_ATTR);
+        let stale_info = self.nodes[0].store.getattr(COLL, &object(n), &name).unwrap().unwrap();
+        self.ask(object(n), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"end")));
+        self.settle();
+
+        self.tamper(0, TxnOp::Write { coll: COLL, oid: object(n), off: 0, data: Bytes::from_static(b"new") });
+        self.tamper(0, TxnOp::SetAttr { coll: COLL, oid: object(n), name, value: stale_info });
+        assert_ne!(self.scrub(Some(ScrubKind::Shallow)), "1.0 scrub ok");
     }
 }
 
@@ -85,14 +97,7 @@ fn an_object_without_its_metadata_comes_from_a_replica() {
 fn trimming_a_snapshot_does_not_give_a_stale_head_the_newest_version() {
     let mut c = Cluster::new();
     c.clone_of(5);
-    let name = Bytes::from_static(osd_ops::info::OI_ATTR);
-    let stale_info = c.nodes[0].store.getattr(COLL, &object(5), &name).unwrap().unwrap();
-    c.ask(object(5), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"end")));
-    c.settle();
-
-    c.tamper(0, TxnOp::Write { coll: COLL, oid: object(5), off: 0, data: Bytes::from_static(b"new") });
-    c.tamper(0, TxnOp::SetAttr { coll: COLL, oid: object(5), name, value: stale_info });
-    assert_ne!(c.scrub(Some(ScrubKind::Shallow)), "1.0 scrub ok");
+    c.make_stale(5);
 
     c.map.epoch = c.map.epoch.next();
     c.map.removed.insert(SnapId(1));
@@ -107,4 +112,28 @@ fn trimming_a_snapshot_does_not_give_a_stale_head_the_newest_version() {
 
     assert_eq!(c.read(object(5)), Some(Ok(Bytes::from_static(b"end"))));
     assert!(c.pg(0).info().purged_snaps.contains(&SnapId(1)));
+}
+
+#[test]
+fn an_expiring_watch_does_not_give_a_stale_head_the_newest_version() {
+    let mut c = Cluster::new();
+    let mut watch = OsdOp::new(OpCode::WATCH);
+    watch.set_watch(Watch { cookie: 1, ver: 0, op: watch_op::WATCH, generation: 0, timeout_secs: 30 });
+    c.ask(object(5), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"new")));
+    c.ask(object(5), op_flags::WRITE, watch);
+    c.settle();
+    c.make_stale(5);
+
+    let before = c.pg(0).info().last_update;
+    for _ in 0..5 {
+        c.clock += Duration::from_secs(60);
+        c.event(0, PgEvent::Tick);
+        c.settle();
+    }
+    assert!(c.pg(0).info().last_update > before, "the watch has not expired");
+
+    // All copies have the expiry's version now, so they must have the same data.
+    for node in &c.nodes {
+        assert_eq!(node.store.read(COLL, &object(5), 0, 3), Ok(Bytes::from_static(b"end")));
+    }
 }
