@@ -114,6 +114,7 @@ impl Checks {
 mod tests {
     use super::*;
     use cloud_state::Password;
+    use cloud_state::identity::Question;
     use http_core::Method;
 
     fn ask(n: u64) -> Ask {
@@ -141,5 +142,25 @@ mod tests {
         c.done(2, Done::Check(false)).unwrap();
         c.done(35, Done::Check(false));
         assert!(c.count <= 1);
+    }
+
+    #[test]
+    fn a_flood_of_access_tokens_does_not_hold_up_a_browsers_sign_on() {
+        let work = |question| Work::OpenId(Box::default(), question);
+        let introspect = |n: u64| work(Question::Introspect(Password::new(&n.to_string())));
+        let redeem = Question::Redeem {
+            code: Password::new("code"),
+            verifier: Password::new("verifier"),
+            redirect_uri: "https://cloud/back".into(),
+        };
+
+        let mut checks = Checks::default();
+        for n in 0..=OF_ONE_MAX as u64 {
+            checks.add(ask(n), &introspect(n)).unwrap();
+        }
+        assert!(checks.add(ask(97), &introspect(97)).is_err(), "different tokens share one queue");
+
+        assert!(matches!(checks.add(ask(98), &work(Question::Discover)), Ok(Some(_))));
+        assert!(matches!(checks.add(ask(99), &work(redeem)), Ok(Some(_))));
     }
 }

@@ -147,6 +147,13 @@ impl Scene {
         Scene { cloud: serving_with(Stored::new(), options).with_state(self.state().clone()), ..self }
     }
 
+    /// The same things after a change that no request makes, such as one that an older release allowed.
+    pub fn with_change(self, change: impl FnOnce(&mut State)) -> Scene {
+        let mut state = self.state().clone();
+        change(&mut state);
+        Scene { cloud: self.cloud.with_state(state), ..self }
+    }
+
     fn furnish(keys: Stored) -> Scene {
         let mut s = Scene {
             cloud: serving(keys.clone()),

@@ -57,6 +57,28 @@ fn a_zone_with_servers_keeps_its_name() {
     call(scene, "admin", &format!("PUT {AGGREGATE}"), rename(json!("west")), 200);
 }
 
+/// Release 0.4 allowed the renaming, after which no host was in the zone of the pinned servers.
+#[test]
+fn a_zone_that_was_renamed_under_its_servers_gets_its_name_back() {
+    let mut scene = with_zone();
+    let server = create_server(&mut scene, json!({"availability_zone": "east"}));
+    let scene = &mut scene.with_change(|state| {
+        let mut aggregate =
+            state.compute.aggregates.iter().find(|a| a.zone() == Some("east")).unwrap().clone();
+        aggregate.metadata.insert("availability_zone".into(), "west".into());
+        state.compute.aggregates.put(aggregate);
+    });
+    let rename = |zone: &str| json!({"aggregate": {"availability_zone": zone}});
+
+    call(scene, "admin", &format!("PUT {AGGREGATE}"), rename("north"), 400);
+    call(scene, "admin", &format!("PUT {AGGREGATE}"), rename("east"), 200);
+    call(scene, "admin", &format!("PUT {AGGREGATE}"), rename("west"), 400);
+
+    act(scene, &server, json!({"shelve": null}), 202);
+    act(scene, &server, json!({"unshelve": null}), 202);
+    assert_eq!(show(scene, &server)["status"], "ACTIVE");
+}
+
 #[test]
 fn metadata_cannot_give_a_zone_a_name_that_creation_refuses() {
     let scene = &mut Scene::default();
