@@ -35,6 +35,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/backends", "cloud host gateway", Long, 240, 0.4),
     ("cloud/balancers/amphora", "host cloud", Short, 40, 0.2),
     ("cloud/balancers/client", "cloud host", Long, 60, 0.9),
+    ("cloud/balancers/guards", "host cloud", Long, 20, 0.6),
     ("cloud/balancers/tempest", "cloud host", Long, 300, 1.5),
     ("cloud/balancers/traffic", "host cloud", Short, 70, 0.2),
     ("cloud/cloud_init", "cloud host", Long, 420, 1.0),

@@ -128,6 +128,13 @@ async fn run_probe(socket: Socket, probe: &Probe) -> io::Result<bool> {
     Ok(socket.take_error()?.is_none())
 }
 
+/// Returns when a probe of the balancer with this queue may start.
+async fn await_turn(queue: &Mutex<()>) {
+    let _first_of_balancer = queue.lock().await;
+    let _first_of_host = HOSTS_TURN.lock().await;
+    sleep(SPACING).await;
+}
+
 async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
     let monitor = &probe.monitor;
     let seconds = |seconds: u32| Duration::from_secs(seconds.max(1).into());
@@ -137,9 +144,7 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
     loop {
         ticks.tick().await;
         let _permit = shared.permits.acquire().await;
-        let turn = (shared.turn.lock().await, HOSTS_TURN.lock().await);
-        sleep(SPACING).await;
-        drop(turn);
+        await_turn(&shared.turn).await;
         let socket = match open(&shared.space, monitor.kind, probe.to) {
             Ok(socket) => socket,
             // The host's own trouble says nothing about the member.
@@ -180,5 +185,43 @@ impl Probes {
                 Task { probe, handle: task.abort_handle() }
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use std::time::Instant;
+    use tokio::task::JoinSet;
+
+    /// The balancers, in the order in which their probes may start. Each has so many that are due.
+    async fn turns(probes_of_balancers: &[usize]) -> Vec<usize> {
+        let mut waiting = JoinSet::new();
+        for (balancer, probes) in probes_of_balancers.iter().enumerate() {
+            let queue = Arc::new(Mutex::new(()));
+            for _ in 0..*probes {
+                let queue = queue.clone();
+                waiting.spawn(async move {
+                    await_turn(&queue).await;
+                    balancer
+                });
+            }
+        }
+        waiting.join_all().await
+    }
+
+    /// A slow machine only adds to the time.
+    #[tokio::test]
+    async fn many_balancers_probe_no_faster_than_one() {
+        let began = Instant::now();
+        turns(&[1; 200]).await;
+        assert!(began.elapsed() >= 200 * SPACING, "200 probes started within {:?}", began.elapsed());
+    }
+
+    #[tokio::test]
+    async fn a_large_balancer_does_not_hold_up_a_small_one() {
+        let order = turns(&[20, 1]).await;
+        assert!(order[..3].contains(&1), "{order:?}");
     }
 }
