@@ -185,6 +185,7 @@ pub const SCRIPTS: &[Row] = &[
     ("steward/clock", "ops", Long, 60, 0.3),
     ("steward/cloud", "ops cloud host", Short, 20, 0.5),
     ("steward/kills", "ops", Long, 60, 0.9),
+    ("steward/leftovers", "ops cloud host", Long, 25, 0.5),
     ("steward/mail", "ops", Short, 10, 0.3),
     ("steward/messages", "ops mon fs", Both, 40, 0.2),
     ("steward/restores", "ops cloud client", Long, 200, 0.4),
