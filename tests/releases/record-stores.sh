@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Records the saved stores of a release, as root: record-stores.sh RELEASE PROGRAM
-# It writes RELEASE/stores.tar.xz beside itself. A release is recorded once. The keys in it protect nothing.
+# It writes stores.tar.xz, block-db.tar.xz and encrypted.tar.xz into the folder RELEASE beside itself.
+# A release is recorded once. The keys in these files protect nothing.
 if [ "${HOSTNAME:-}" != saved ]; then
   exec unshare --net --uts bash -c 'hostname saved; ip link set lo up; HOSTNAME=saved exec bash "$@"' - "$0" "$@"
 fi
@@ -31,6 +32,7 @@ curl -fsS -H "x-auth-token: $(cat "$D/agent/secret")" -H "x-loligo-format-level:
   http://127.0.0.1:15000/compute/agents/saved/state | /usr/bin/python3 -m json.tool >"$HERE/$RELEASE/desired-state.json"
 stop KILL agent cloud mds.a mds.b osd.{0,1,2} mon.a
 "$PROGRAM" down --dir "$D"
-find "$D/log" "$D/run" "$D/crash" -mindepth 1 -delete
-find "$D" -type s -delete
-tar -C "$D" --sparse --hole-detection=raw --owner=0 --group=0 --numeric-owner -c . | xz -9e >"$HERE/$RELEASE/stores.tar.xz"
+pack "$RELEASE" stores
+
+"$HERE/record-block-db.sh" "$RELEASE" "$PROGRAM"
+"$HERE/record-encrypted.sh" "$RELEASE" "$PROGRAM"

@@ -5,7 +5,7 @@ use crate::build::{self, Profile};
 use crate::releases::{self, Release};
 use crate::test::jobs::{self, Tier};
 use crate::test::verdicts::{self, Verdict, Verdicts};
-use crate::{client_lib, git, util};
+use crate::{client_lib, git, packages, util};
 use anyhow::{bail, ensure};
 use std::fs;
 
@@ -44,6 +44,9 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
     let library = client_lib::build(Profile::Dev.unless_chosen()?)?.join(client_lib::FILE);
     let library = library.to_string_lossy();
     util::run("tests/releases/record.py", &[&release.number, &release.commit, &program, &library])?;
+    // The encrypted OSD is made in an emulated host.
+    packages::ensure(&["cryptsetup-bin", "python3-cryptography"])?;
+    packages::guest_kernel()?;
     util::run("tests/releases/record-stores.sh", &[&release.number, &program])?;
     verdicts::write(&release.folder().join("verdicts.tsv"), holding)?;
     if util::root().join(releases::SAVED_VERDICTS).exists() {

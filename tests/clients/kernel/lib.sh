@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # What the tests of Linux's own clients share: a cluster of their own, and an emulated guest that runs `loligo`.
 # Both are in a network namespace of their own.
-[ -n "${KERNEL_TEST_NETWORK:-}" ] || KERNEL_TEST_NETWORK=1 exec unshare --net bash "$0"
+[ -n "${KERNEL_TEST_NETWORK:-}" ] || KERNEL_TEST_NETWORK=1 exec unshare --net bash "$0" "$@"
 # shellcheck source=tests/clients/lib.sh
-. "$(dirname "$0")/../lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 CLUSTER=$T/c
 export CEPH_CONF=$CLUSTER/ceph.conf

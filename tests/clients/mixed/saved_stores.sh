@@ -17,7 +17,6 @@ clean_up() {
 }
 trap clean_up EXIT
 up() { "$LOLIGO" up --dir "$D" >/dev/null; }
-can_finalize() { ! "$LOLIGO" finalize --dir "$D" --dry-run | grep -q "waits for"; }
 check() {
   python contents.py check "$D"
   [ ! -e "$D/services.json" ] || python services.py check "$D"
@@ -25,15 +24,18 @@ check() {
 }
 tool() { "$LOLIGO" objectstore-tool --data-path "$D/osd/ceph-$osd" "$@" >/dev/null; }
 
-mapfile -t releases < <(awk '!/^#/ {print $1}' "$HERE/../../releases/releases.txt")
-((${#releases[@]} > 0)) || die "no release is listed"
-for release in "${releases[@]}"; do
-  say "the stores of $release"
-  D=$T/$release
-  unpack "$release"
+# Release 0.4 brought block.db.
+mapfile -t archives < <(releases_since 0.1 | sed 's|$|/stores|'; releases_since 0.4 | sed 's|$|/block-db|')
+[[ ${archives[*]} = 0.1/stores*0.4/block-db* ]] || die "releases are not listed: ${archives[*]}"
+for archive in "${archives[@]}"; do
+  say "$archive"
+  release=${archive%/*}
+  D=$T/${archive/\//-}
+  unpack "$release" "${archive#*/}"
   levels=$(superblock_levels 0)
   up
   check
+  [[ $archive != */block-db ]] || uses_block_db
   same "$(storage_level in_use) $(superblock_levels 0)" "${levels% *} $levels" "the levels before finalizing"
 
   say "finalized, killed, and started again"

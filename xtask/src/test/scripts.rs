@@ -131,6 +131,7 @@ pub const SCRIPTS: &[Row] = &[
     ("m_stock_mgr", "mon fs", Long, 165, 0.5),
     ("m_stock_osds", "mon", Long, 95, 0.4),
     ("mixed/released_interfaces", "tools cloud host fs gateway web", Short, 10, 0.6),
+    ("mixed/saved_encrypted", "osd tools", Long, 90, 1.0),
     ("mixed/saved_stores", "osd cloud host fs gateway", Short, 5, 0.7),
     ("mixed/upgrade", "osd cloud host", Long, 60, 0.9),
     ("mixed/upgrade_power_cuts", "osd", Long, 180, 0.5),

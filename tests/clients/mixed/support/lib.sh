@@ -34,17 +34,37 @@ superblock_levels() {
 }
 osd_is_at() { [ "$(superblock_levels "$1")" = "$2 $2" ]; }
 
+can_finalize() { ! "$LOLIGO" finalize --dir "$D" --dry-run | grep -q "waits for"; }
+
 # storage_level FIELD: a field of the monitors' status.
 storage_level() { "$LOLIGO" ceph format-level status -f json | json "d['$1']"; }
+
+uses_block_db() {
+  same "$("$LOLIGO" ceph osd metadata 0 -f json | jq -r .bluefs_dedicated_db)" 1 "whether osd.0 has a block.db"
+}
 
 # The only PG of the pool that services.py fills for an export, and its OSD.
 exported_pg() { "$LOLIGO" ceph osd map exported object -f json | jq -r .pgid; }
 exported_osd() { "$LOLIGO" ceph osd map exported object -f json | jq .acting_primary; }
 
-# unpack RELEASE: makes D the saved cluster of that release.
+# releases_since NUMBER: that release, and all later ones.
+releases_since() {
+  awk -v first="$1" '$1 "" == first { found = 1 } found { print $1 }' "$SUPPORT/../../../releases/releases.txt"
+}
+
+# pack RELEASE NAME: saves the cluster in D, which does not run.
+pack() {
+  find "$D/log" "$D/run" "$D/crash" -mindepth 1 -delete
+  find "$D" -type s -delete
+  find "$D" -name ceph.conf -exec sed -i "s|$D|/tmp/loligo-saved|" {} +
+  tar -C "$D" --sparse --hole-detection=raw --owner=0 --group=0 --numeric-owner -c . |
+    xz -9e >"$SUPPORT/../../../releases/$1/$2.tar.xz"
+}
+
+# unpack RELEASE [NAME]: makes D a saved cluster of that release.
 unpack() {
   mkdir "$D"
-  tar -C "$D" -xf "$SUPPORT/../../../releases/$1/stores.tar.xz"
+  tar -C "$D" -xf "$SUPPORT/../../../releases/$1/${2:-stores}.tar.xz"
   find "$D" -name ceph.conf -exec sed -i "s|/tmp/loligo-saved|$D|" {} +
   export CEPH_CONF=$D/ceph.conf
 }
