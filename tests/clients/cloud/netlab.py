@@ -79,13 +79,17 @@ def plug(host: str, number: int) -> None:
 class Lab:
     """The cloud is in the namespace `wire`. Host N is `hN`: 192.0.2.N, and 198.51.100.N for its tunnels."""
 
-    def __init__(self, folder: str) -> None:
+    def __init__(self, folder: str, program: str = LOLIGO) -> None:
         self.folder = folder
+        self.program = program
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         self.commands: dict[str, list[str]] = {}
         make_wire()
-        subprocess.run([LOLIGO, "cloud", "--dir", f"{folder}/cloud", "--listen", "192.0.2.254:5000"], check=True)
-        self.cloud = Cloud(f"{folder}/cloud")
+        self.start_cloud()
+
+    def start_cloud(self) -> None:
+        subprocess.run([self.program, "cloud", "--dir", f"{self.folder}/cloud", "--listen", "192.0.2.254:5000"], check=True)
+        self.cloud = Cloud(f"{self.folder}/cloud")
 
     def add_host(self, number: int, *flags: str) -> None:
         host = f"h{number}"
@@ -95,7 +99,7 @@ class Lab:
         with open(f"{folder}/secret", "w") as secret:
             secret.write(self.cloud.ok("POST", "/compute/agents", {"agent": {"host": host}})["agent"]["secret"])
         self.commands[host] = [
-            *[LOLIGO, "agent", "-f", "--dir", folder, "--cloud", "http://192.0.2.254:5000/compute", "--host", host],
+            *[self.program, "agent", "-f", "--dir", folder, "--cloud", "http://192.0.2.254:5000/compute", "--host", host],
             *["--connect", f"qemu+unix:///system?socket={folder}/no-libvirt", "--tag", TAG + host],
             *["--tunnel-address", f"198.51.100.{number}", *flags],
         ]

@@ -134,6 +134,8 @@ pub const SCRIPTS: &[Row] = &[
     ("mixed/saved_encrypted", "osd tools", Long, 90, 1.0),
     ("mixed/saved_stores", "osd cloud host fs gateway", Short, 5, 0.7),
     ("mixed/upgrade", "osd cloud host", Long, 60, 0.9),
+    ("mixed/upgrade_guests", "host cloud osd", Long, 150, 1.0),
+    ("mixed/upgrade_networks", "host cloud", Long, 60, 0.5),
     ("mixed/upgrade_power_cuts", "osd", Long, 180, 0.5),
     ("mon/autoscaler", "mon", Long, 60, 0.8),
     ("mon/clock_jumps", "mon", Long, 30, 0.3),
