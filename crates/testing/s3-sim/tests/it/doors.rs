@@ -1,9 +1,10 @@
 //! Rights, locks and quotas hold at every door: each way to write, change or delete an object.
 
-use crate::rig::{Rig, SECRET, element, policy, request, text};
+use crate::rig::{Rig, SECRET, advance, element, policy, request, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http_core::Answer;
+use s3_store::LocalFuture;
 use serde_json::json;
 
 const SWIFT_OBJECT: &str = "/swift/v1/AUTH_alice/bucket/key";
@@ -229,16 +230,8 @@ fn a_transfer_that_stops_at_any_step_leaves_the_objects_to_its_owner_alone() {
         let store = rig.store.clone();
         let transfer = async move {
             let bucket = store.bucket("bucket").await.unwrap();
-            let mut transfer = std::pin::pin!(store.transfer_bucket(&bucket, "eve", "bucket"));
-            let mut left = polls;
-            std::future::poll_fn(|context| {
-                left -= 1;
-                match transfer.as_mut().poll(context) {
-                    std::task::Poll::Pending if left > 0 => std::task::Poll::Pending,
-                    result => std::task::Poll::Ready(result.is_ready()),
-                }
-            })
-            .await
+            let mut transfer: LocalFuture<'_, _> = Box::pin(store.transfer_bucket(&bucket, "eve", "bucket"));
+            advance(&mut transfer, polls).await
         };
         let is_done = rig.world.block_on(transfer);
         rig.wait(5);

@@ -3,6 +3,7 @@
 mod doors;
 mod format;
 mod inputs;
+mod interruptions;
 mod objects;
 mod policies;
 mod records;

@@ -15,6 +15,7 @@ use s3_store::{LocalFuture, Store, Tuning};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::rc::Rc;
+use std::task::Poll;
 
 pub const SECRET: &str = "a-secret-of-a-user";
 
@@ -89,12 +90,30 @@ impl Rig {
     }
 
     pub fn admin(&self, command: &'static str, parameters: &[(&str, &str)]) -> Value {
-        let (store, master) = (self.store.clone(), self.master.clone());
+        self.world.block_on(self.admin_task(command, parameters)).unwrap()
+    }
+
+    pub fn admin_task(
+        &self,
+        command: &'static str,
+        parameters: &[(&str, &str)],
+    ) -> LocalFuture<'static, s3_core::Result<Value>> {
+        let store = self.store.clone();
+        let master = self.master.clone();
         let parameters =
             parameters.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        self.world
-            .block_on(async move { Admin { store: &store, master: &master, parameters }.run(command).await })
-            .unwrap()
+        Box::pin(async move { Admin { store: &store, master: &master, parameters }.run(command).await })
+    }
+
+    /// A request without a body, as it is. The task gives the status.
+    pub fn request_task(&self, request: Request) -> LocalFuture<'static, u16> {
+        let gateway = self.gateway.clone();
+        Box::pin(async move { gateway.handle(request, Box::new(Bytes::new())).await.answer.status })
+    }
+
+    /// Drops a task after so many steps. True if it has ended by then.
+    pub fn stop_after<T: 'static>(&self, steps: usize, mut task: LocalFuture<'static, T>) -> bool {
+        self.world.block_on(async move { advance(&mut task, steps).await })
     }
 
     /// An empty user is anonymous.
@@ -182,6 +201,18 @@ impl Rig {
         let io = self.store.io.clone();
         self.world.block_on(async move { io.pause(std::time::Duration::from_secs(seconds)).await });
     }
+}
+
+/// Polls a task until it has woken so many times. True if it has ended by then.
+pub async fn advance<T>(task: &mut LocalFuture<'_, T>, mut steps: usize) -> bool {
+    std::future::poll_fn(|context| {
+        steps -= 1;
+        match task.as_mut().poll(context) {
+            Poll::Pending if steps > 0 => Poll::Pending,
+            result => Poll::Ready(result.is_ready()),
+        }
+    })
+    .await
 }
 
 /// Such as `GET /bucket`.
