@@ -1,4 +1,4 @@
-//! Reimage: an image replaces what a volume holds. Its RBD image, snapshots, attachments and key stay.
+//! Reimage: an image replaces what a volume holds. Its id, snapshots, attachments and key stay.
 
 use crate::attachments::check_kept;
 use crate::common::lost;

@@ -87,6 +87,10 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
     let (volume, snapshot) = (all.location(&s.volume)?, s.id.clone());
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
+    let is_refilled = all
+        .volumes
+        .get(&s.volume)
+        .is_some_and(|v| matches!(v.task, Some(Task::Restore(_) | Task::Reimage(_))));
     match s.status {
         // A deletion waits for the image that the volume ends up in.
         _ if is_going || !s.is_busy || move_status::is_moving(all, &s.volume) => None,
@@ -95,6 +99,8 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
             Some(found_as) => Order::ManageSnapshot { volume, found_as, snapshot },
             None => Order::Snapshot { volume, snapshot },
         }),
+        // The volume's draft may have a copy of it already.
+        _ if is_refilled => None,
         _ => (!is_wanted(all, &s.id)).then_some(Order::Unsnapshot { volume, snapshot }),
     }
 }

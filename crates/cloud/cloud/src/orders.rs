@@ -3,7 +3,8 @@
 use crate::disks::fence::check_closed;
 use crate::disks::fence::fence;
 use crate::disks::{
-    Fail, Stop, backups, exports, files, hosts, manage, moves, remove, replace, rights, servers, volumes,
+    Fail, Stop, backups, exports, files, hosts, manage, moves, overwrite, remove, replace, rights, servers,
+    volumes,
 };
 use crate::downloads::{Downloads, download};
 use crate::fencing::{Fencing, Leadership};
@@ -299,6 +300,7 @@ async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Re
             let Location { pool: images, image: file } = file;
             let reimage = async move |pools: [_; 2]| {
                 let (bytes, key) = (image_bytes(size, key.is_some()), key.as_ref());
+                overwrite::resume(&pools[0], &image).await?;
                 volumes::create(&pools, &image, bytes, &Content::Empty, None, layout, &stop).await?;
                 volumes::reimage(&pools, [&image, &file], packing.as_deref(), key, &stop).await
             };
@@ -306,7 +308,12 @@ async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Re
         }
         O::Extend { volume: Location { pool, image }, size, is_encrypted } => {
             let bytes = image_bytes(size, is_encrypted);
-            leader.run([&pool], async move |[pool]| volumes::extend(&pool, &image, bytes).await).await
+            let extend = async move |[pool]: [_; 1]| {
+                // This is also the order that follows a task which a reset has broken off.
+                overwrite::settle(&pool, &image).await?;
+                volumes::extend(&pool, &image, bytes).await
+            };
+            leader.run([&pool], extend).await
         }
         O::Revert { volume: Location { pool, image }, snapshot, is_encrypted } => {
             let revert =

@@ -14,6 +14,7 @@ use types::rbd::{TrashImage, feature, protection, snap_ns};
 
 /// For so many days the trash refuses to remove a replaced image.
 pub const FORMER_KEPT_DAYS: u64 = 7;
+const FORMER_KEPT: Duration = Duration::from_secs(FORMER_KEPT_DAYS * 86_400);
 /// The wait for others to close an image. It outlasts the watch of a dead client.
 const CLOSE_WAIT: Duration = Duration::from_secs(40);
 /// The tag of RBD's own exclusive lock. Others are set by `rbd lock add`.
@@ -118,7 +119,13 @@ impl Former {
         self.check_free(pool).await
     }
 
-    async fn check_snapshots(&self, pool: &Pool<Local>, draft_id: &str) -> Result<(), Error> {
+    /// True if a copy of this draft into the image has begun.
+    pub fn is_being_overwritten_by(&self, draft_id: &str) -> bool {
+        self.header.user_snap(&undo_snapshot(draft_id)).is_ok()
+    }
+
+    /// Refuses a draft that lacks one of the image's snapshots.
+    pub async fn check_snapshots(&self, pool: &Pool<Local>, draft_id: &str) -> Result<(), Error> {
         let draft = Header::load(pool, draft_id, true).await?;
         match self.snapshots().find(|snap| draft.user_snap(&snap.info.name).is_err()) {
             Some(new) => {
@@ -158,13 +165,13 @@ async fn change_directory(pool: &Pool<Local>, method: &str, arguments: &[&str]) 
     pool.call_write(names::DIRECTORY, "rbd", method, &arguments).await
 }
 
-async fn enter_trash(pool: &Pool<Local>, id: &str, label: &str) -> Result<(), Errno> {
+async fn enter_trash(pool: &Pool<Local>, id: &str, label: &str, kept: Duration) -> Result<(), Errno> {
     let now = pool.rados.now();
     let entry = TrashImage {
         source: 0,
         name: label.to_owned(),
         deletion_time: now,
-        deferment_end_time: now + Duration::from_secs(FORMER_KEPT_DAYS * 86_400),
+        deferment_end_time: now + kept,
         state: 0,
     };
     let arguments = input(|e| {
@@ -178,18 +185,21 @@ fn draft_is_gone(draft: &str) -> Error {
     Error::Refused(format!("somebody has removed {draft}"))
 }
 
-async fn swap_names(
+/// The swap alone, without the checks of [`replace`]. It can be repeated. The trash refuses to remove the
+/// former image for the time `kept`.
+pub async fn swap_names(
     pool: &Pool<Local>,
     name: &str,
     draft: &str,
     draft_id: &str,
     label: &str,
+    kept: Duration,
 ) -> Result<(), Error> {
     loop {
         match swap::next_step(&observe(pool, name, draft).await?, draft_id) {
             Step::HideDraft => pool.remove(names::id(draft)).await?,
             Step::Redirect => pool.write_full(names::id(name), input(|e| e.put(draft_id))).await?,
-            Step::Trash(former) => enter_trash(pool, &former, label).await?,
+            Step::Trash(former) => enter_trash(pool, &former, label, kept).await?,
             Step::Unlist(former) => change_directory(pool, "dir_remove_image", &[name, &former]).await?,
             Step::Rename => change_directory(pool, "dir_rename_image", &[draft, name, draft_id]).await?,
             Step::Done => return Ok(()),
@@ -251,7 +261,7 @@ pub async fn replace(
         }
 
         // A copy that has begun must end, whoever has opened the image since.
-        let has_begun = former.header.user_snap(&undo_snapshot(draft_id)).is_ok();
+        let has_begun = former.is_being_overwritten_by(draft_id);
         if !has_begun {
             former.await_free(pool).await?;
         }
@@ -270,7 +280,7 @@ pub async fn replace(
         }
         former.check_snapshots(pool, draft_id).await?;
     }
-    swap_names(pool, name, draft, draft_id, label).await
+    swap_names(pool, name, draft, draft_id, label, FORMER_KEPT).await
 }
 
 /// Removes the users' snapshots whose names begin so from the image with this id, which may be in the trash.
@@ -320,7 +330,7 @@ pub async fn resume(pool: &Pool<Local>, name: &str, label: &str) -> Result<Vec<S
             continue;
         }
         if swap::is_live(&look_up(pool, name).await?, &id) {
-            swap_names(pool, name, &draft, &id, label).await?;
+            swap_names(pool, name, &draft, &id, label, FORMER_KEPT).await?;
         } else {
             others.push(draft);
         }

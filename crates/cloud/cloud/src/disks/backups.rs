@@ -7,11 +7,13 @@
 //! differences when the volume has lost the snapshot of the backup before.
 
 use super::flight::Budget;
+use super::overwrite::{refill, resume};
 use super::unpack::{PIECE, changed};
-use super::{At, Fail, Stop, build, open, open_at, remove, remove_snap, volumes, with};
+use super::{At, Fail, Stop, build, check_snap_remains, open, open_at, remove, remove_snap, volumes, with};
 use bytes::Bytes;
 use cloud_core::storage::Layout;
 use cloud_core::volume::{Content, Saved, image_bytes};
+use rados::Local;
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, Open, directory, stream, sync};
 use sha2::{Digest, Sha256};
@@ -184,71 +186,70 @@ async fn copy<R: Host>(
     };
     let wanted = wanted.into_iter().filter(|p| *p < pieces);
     sync::each(AT_ONCE, wanted, &one).await.at(WHAT)?;
+    check_snap_remains(source).await?;
     Ok(sums.into_inner())
 }
 
+/// Writes a backup into a volume's draft, and compares each piece with its checksum.
+async fn copy_back(base: &Image<Local>, mark: &str, draft: &Image<Local>, stop: &Stop) -> Result<(), Fail> {
+    const WHAT: &str = "copying from the backup";
+    let length = base.size();
+    let sums = sums(base.pool(), mark, length.div_ceil(PIECE) as usize).await?;
+    let there = changed(base, None).await.at(WHAT)?;
+
+    let broken = Cell::new(None);
+    let check = |piece: u64, found: Sum| {
+        let saved = sums.get(piece as usize).copied().unwrap_or(ZEROS);
+        if saved == UNKNOWN || saved == found {
+            return Ok(());
+        }
+        broken.set(Some(piece));
+        Err(Errno::EIO)
+    };
+    let one = async |piece: u64| {
+        stop.check()?;
+        let offset = piece * PIECE;
+        if !there.contains(&piece) || offset >= length {
+            check(piece, ZEROS)?;
+            return draft.write_zeroes(offset, PIECE.min(draft.size() - offset)).await;
+        }
+
+        let _room = Budget::between(base.pool(), draft.pool()).room(PIECE).await;
+        let bytes = base.read(offset, PIECE.min(length - offset)).await?;
+        check(piece, sum(&bytes))?;
+        write(draft, offset, &bytes).await
+    };
+    let done = sync::each(AT_ONCE, 0..draft.size().div_ceil(PIECE), &one).await;
+
+    // Backups of stock's service have no checksums that would show this.
+    check_snap_remains(base).await?;
+    match broken.get() {
+        Some(piece) => Err(Fail::never(format!(
+            "the backup is damaged: 4 MiB at {} MiB have another checksum than they had",
+            piece * 4
+        ))),
+        None => done.at(WHAT),
+    }
+}
+
 /// Makes a volume what a backup has; makes it first if it is not there.
-pub async fn restore<R: Host>(
-    [of_volumes, backups]: [Pool<R>; 2],
+pub async fn restore(
+    pools: [Pool<Local>; 2],
     volume: &str,
     size: u64,
     layout: Layout,
     from: &Saved,
     stop: &Stop,
 ) -> Result<(), Fail> {
-    const WHAT: &str = "copying from the backup";
-    let (pools, bytes) = ([of_volumes.clone(), backups.clone()], image_bytes(size, from.is_encrypted));
-    volumes::create(&pools, volume, bytes, &Content::Empty, None, layout, stop).await?;
-    let base = open_at(&backups, &from.base, &from.mark).await?;
-    let volume = open(&of_volumes, volume).await?;
-    with(base, async |base: &Image<R>| {
-        with(volume, async |volume: &Image<R>| {
-            let (length, all) = (base.size(), volume.size());
-            let sums = sums(&backups, &from.mark, length.div_ceil(PIECE) as usize).await?;
-            let there = changed(base, None).await.at(WHAT)?;
-            let broken = Cell::new(None);
-            let is_trial = Cell::new(false);
-            let one = async |piece: u64| {
-                stop.check()?;
-                let offset = piece * PIECE;
-                let room = PIECE.min(all - offset);
-                let saved = sums.get(piece as usize).copied().unwrap_or(ZEROS);
-                if !there.contains(&piece) || offset >= length {
-                    let is_right = saved == ZEROS || saved == UNKNOWN;
-                    if !is_right {
-                        broken.set(Some(piece));
-                        return Err(Errno::EIO);
-                    }
-                    return if is_trial.get() { Ok(()) } else { volume.write_zeroes(offset, room).await };
-                }
-                let _room = Budget::between(&backups, &of_volumes).room(PIECE).await;
-                let bytes = base.read(offset, PIECE.min(length - offset)).await?;
-                if saved != UNKNOWN && sum(&bytes) != saved {
-                    broken.set(Some(piece));
-                    return Err(Errno::EIO);
-                }
-                if is_trial.get() { Ok(()) } else { write(volume, offset, &bytes).await }
-            };
-            let pass = async |only_reads: bool| {
-                is_trial.set(only_reads);
-                sync::each(AT_ONCE, 0..all.div_ceil(PIECE), &one).await
-            };
+    let [of_volumes, backups] = &pools;
+    resume(of_volumes, volume).await?;
 
-            // Data is overwritten only by a backup that is known to be whole.
-            let has_data = !changed(volume, None).await.at(WHAT)?.is_empty();
-            let mut done = if has_data { pass(true).await } else { Ok(()) };
-            if done.is_ok() {
-                done = pass(false).await;
-            }
-            match broken.get() {
-                Some(piece) => Err(Fail::never(format!(
-                    "the backup is damaged: 4 MiB at {} MiB have another checksum than they had",
-                    piece * 4
-                ))),
-                None => done.at(WHAT),
-            }
-        })
-        .await
+    let bytes = image_bytes(size, from.is_encrypted);
+    volumes::create(&pools, volume, bytes, &Content::Empty, None, layout, stop).await?;
+
+    with(open_at(backups, &from.base, &from.mark).await?, async |base: &Image<Local>| {
+        let fill = async |draft: &Image<Local>| copy_back(base, &from.mark, draft, stop).await;
+        refill(of_volumes, volume, fill).await
     })
     .await
 }

@@ -4,8 +4,8 @@
 //! with what we leave, and we with theirs. The work is written over [`Host`] like the images themselves.
 //!
 //! Every function can be called again after it broke off anywhere. An image is made under another name, and
-//! gets its own when it is whole ([`build`]). A removed image goes to the trash at once ([`remove`]), and
-//! from there when nobody needs its bytes ([`trash`]).
+//! gets its own when it is whole ([`build`], [`overwrite`]). A removed image goes to the trash at once
+//! ([`remove`]), and from there when nobody needs its bytes ([`trash`]).
 
 pub mod backups;
 mod encryption;
@@ -18,6 +18,7 @@ mod intake;
 pub mod manage;
 mod mkfs;
 pub mod moves;
+pub mod overwrite;
 pub mod rights;
 pub mod servers;
 pub mod trash;
@@ -26,13 +27,13 @@ pub mod volumes;
 
 use messages::OsdFlags;
 use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, Open, directory, header, names, overrides};
+use rbd_core::{Create, Header, Image, Open, directory, header, names, overrides};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use types::Errno;
 use types::pool::flag;
-use types::rbd::protection;
+use types::rbd::{protection, snap_ns};
+use types::{Errno, SnapId};
 
 /// Bytes of a GiB.
 pub const GIB: u64 = 1 << 30;
@@ -169,22 +170,6 @@ pub async fn build<R: Host>(
     directory::rename(pool, &new, name).await.at(name)
 }
 
-/// As [`build`], but an image of this name goes when the new one is whole.
-pub async fn rebuild<R: Host>(
-    pool: &Pool<R>,
-    name: &str,
-    make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
-) -> Result<(), Fail> {
-    let new = format!("{name}{NEW}");
-    discard(pool, &new).await?;
-    if let Err(fail) = make(&new).await {
-        return discard(pool, &new).await.and(Err(fail));
-    }
-
-    discard(pool, name).await?;
-    directory::rename(pool, &new, name).await.at(name)
-}
-
 /// Puts the whole draft of a restore in the place of an image. The former waits in the trash until its time
 /// is over. A failure that cannot come right has changed nothing.
 pub async fn replace(pool: &Pool<rados::Local>, name: &str, draft: &str, draft_id: &str) -> Result<(), Fail> {
@@ -208,6 +193,24 @@ pub async fn open_at<R: Host>(pool: &Pool<R>, name: &str, snap: &str) -> Result<
     match Image::open(pool, name, &how).await {
         Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} has no snapshot {snap}"))),
         image => image.at(name),
+    }
+}
+/// Fails if the snapshot that an image is open at has been removed since. Its reader got zeros, and no error.
+async fn check_snap_remains<R: Host>(image: &Image<R>) -> Result<(), Fail> {
+    if image.snap() == SnapId::HEAD {
+        return Ok(());
+    }
+
+    let name = image.name();
+    let remains = match Header::load(image.pool(), image.id(), true).await {
+        Err(Errno::ENOENT) => false,
+        header => header.at(&name)?.snap(image.snap()).is_ok_and(|s| s.info.namespace.kind == snap_ns::USER),
+    };
+    // The next attempt opens it by its name, which may belong to a restored volume by now.
+    if remains {
+        Ok(())
+    } else {
+        Err(Fail::later(format!("the snapshot of {name} was removed while it was read")))
     }
 }
 /// Does something with an open image, and closes it.
@@ -243,9 +246,10 @@ pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fa
     }
 }
 
-/// Removes an image, and the half of it that [`build`] may have left. Its clones stay whole.
+/// Removes an image, and what [`build`] or [`overwrite`] may have left of it. Its clones stay whole.
 pub async fn remove<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     discard(pool, &format!("{name}{NEW}")).await?;
+    discard(pool, &overwrite::draft_name(name)).await?;
     discard(pool, name).await
 }
 

@@ -1,21 +1,19 @@
 //! Disks that go with servers: images of Nova's pool, with the names that Nova gives them.
 
+use super::overwrite::rebuild;
 use super::volumes::NewImage;
-use super::{At, Fail, Stop, build, mkfs, open, rebuild, remove, remove_snap, with};
+use super::{At, Fail, Stop, build, mkfs, open, remove, remove_snap, with};
 use cloud_core::When;
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
+use rados::Local;
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory};
 use runtime::System;
 use types::Errno;
 
 /// Does what a server waits for. New disks may be made of `images`.
-pub async fn carry_out<R: Host>(
-    [vms, images]: [Pool<R>; 2],
-    order: DiskOrder,
-    stop: Stop,
-) -> Result<(), Fail> {
+pub async fn carry_out([vms, images]: [Pool<Local>; 2], order: DiskOrder, stop: Stop) -> Result<(), Fail> {
     match order {
         DiskOrder::Make(disks) => {
             for disk in &disks {
@@ -27,17 +25,18 @@ pub async fn carry_out<R: Host>(
             config(&vms, &name, &content.expect("an order for a config drive has its content")).await
         }
         DiskOrder::Grow { name, bytes } => {
-            with(open(&vms, &name).await?, async |disk: &Image<R>| grow(disk, bytes).await).await
+            with(open(&vms, &name).await?, async |disk: &Image<Local>| grow(disk, bytes).await).await
         }
         DiskOrder::GoBack { name, not_before } => {
-            let go_back = async |disk: &Image<R>| go_back(disk, &name, not_before).await;
+            let go_back = async |disk: &Image<Local>| go_back(disk, &name, not_before).await;
             with(open(&vms, &name).await?, go_back).await
         }
         DiskOrder::Forget { name } => match Image::open(&vms, &name, &Open::default()).await {
             // A rebuild that has failed may have left no disk.
             Err(Errno::ENOENT) => Ok(()),
             disk => {
-                with(disk.at(&name)?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await).await
+                with(disk.at(&name)?, async |disk: &Image<Local>| remove_snap(disk, BEFORE_RESIZE).await)
+                    .await
             }
         },
         DiskOrder::Fence(_) | DiskOrder::AwaitClosed { .. } => {
@@ -52,13 +51,13 @@ pub async fn carry_out<R: Host>(
     }
 }
 
-async fn make<R: Host>(vms: &Pool<R>, images: &Pool<R>, disk: &NewDisk, stop: &Stop) -> Result<(), Fail> {
+async fn make(vms: &Pool<Local>, images: &Pool<Local>, disk: &NewDisk, stop: &Stop) -> Result<(), Fail> {
     let fill = async |new: &str| {
         let image = NewImage { pool: vms, name: new, bytes: disk.bytes, order: 0 };
         let Some(id) = &disk.from else {
             image.empty().await?;
             let Some((file_system, label)) = disk.format.clone() else { return Ok(()) };
-            let format = async |image: &Image<R>| mkfs::format(image, file_system, label, stop).await;
+            let format = async |image: &Image<Local>| mkfs::format(image, file_system, label, stop).await;
             return with(open(vms, new).await?, format).await;
         };
         image.of_image(images, id, disk.packing.as_deref(), stop).await

@@ -71,13 +71,17 @@ async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fa
     Ok(true)
 }
 
-/// Removes the snapshots that have no clones; true when none is left.
+/// Removes the snapshots that have no clones; true when none is in the way of the image's removal.
 async fn strip<R: Host>(image: &Image<R>, name: &str) -> Result<bool, Fail> {
     let mut is_bare = true;
     for snap in image.snaps().await.at(name)? {
         let info = &snap.info;
         if info.child_count > 0 || !image.old_clones(info.id).await.at(name)?.is_empty() {
             is_bare = false;
+            continue;
+        }
+        // These go with the image, whose removal then ends its mirroring, too.
+        if info.namespace.kind == snap_ns::MIRROR {
             continue;
         }
         change(image, async |image: &Image<R>| match info.namespace.kind {

@@ -2,7 +2,7 @@
 //! says where their bytes lie.
 
 use super::flight::{self, Budget, Writes};
-use super::{At, Fail, Stop};
+use super::{At, Fail, Stop, check_snap_remains};
 use bytes::Bytes;
 use diskimage::{Extent, Format, Reader, Source, Step};
 use rados_core::Host;
@@ -56,7 +56,10 @@ pub async fn unpack<R: Host>(
         Some(format) => walk(file, format, disk, zeros, &mut writes, stop).await,
         None => walk_raw(file, disk, zeros, &mut writes, stop).await,
     };
-    begun.and(writes.land().await)
+    let written = begun.and(writes.land().await);
+
+    // A file that has gone meanwhile looks damaged, or like one with holes.
+    check_snap_remains(file).await.and(written)
 }
 
 /// Begins a write for each piece that needs one.

@@ -1,10 +1,12 @@
 //! Volumes and their snapshots: `volume-<id>@snapshot-<id>` in their backend's pool.
 
+use super::overwrite::refill;
 use super::unpack::{PIECE, Zeros, changed, unpack};
 use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, defaults, encryption, open, open_at, remove_snap, with};
 use cloud_core::storage::Layout;
 use cloud_core::volume::{Content, VolumeKey, image_bytes};
 use diskimage::Format;
+use rados::Local;
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, directory, sync};
 use types::rbd::{feature, protection};
@@ -187,24 +189,9 @@ pub async fn create<R: Host>(
     .await
 }
 
-/// Unpacks a file into a scratch image beside a volume. Damage within a file shows only then.
-async fn try_unpacking<R: Host>(
-    volume: &Image<R>,
-    file: &Image<R>,
-    packing: Option<&str>,
-    stop: &Stop,
-) -> Result<(), Fail> {
-    let name = format!("{}{}", volume.name(), super::NEW);
-    let scratch = NewImage { pool: volume.pool(), name: &name, bytes: volume.size(), order: 0 };
-    super::discard(scratch.pool, &name).await?;
-
-    let unpacked = scratch.copy(file, format_of(packing)?, stop).await;
-    unpacked.and(super::discard(scratch.pool, &name).await)
-}
-
 /// Replaces the bytes of a volume by those of an image. Its snapshots stay.
-pub async fn reimage<R: Host>(
-    [pool, images]: &[Pool<R>; 2],
+pub async fn reimage(
+    [pool, images]: &[Pool<Local>; 2],
     [name, image]: [&str; 2],
     packing: Option<&str>,
     key: Option<&VolumeKey>,
@@ -212,19 +199,15 @@ pub async fn reimage<R: Host>(
 ) -> Result<(), Fail> {
     const WHAT: &str = "erasing the volume";
     const AT_ONCE: usize = 8;
-    // Nothing is erased unless the image can be read.
-    with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<R>| {
-        change(pool, name, async |volume: &Image<R>| {
+    with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<Local>| {
+        refill(pool, name, async |draft: &Image<Local>| {
             let erase = async |piece: u64| {
                 stop.check()?;
-                volume.write_zeroes(piece * PIECE, PIECE.min(volume.size() - piece * PIECE)).await
+                draft.write_zeroes(piece * PIECE, PIECE.min(draft.size() - piece * PIECE)).await
             };
-            let pieces = changed(volume, None).await.at(WHAT)?;
-            if packing.is_some() && !pieces.is_empty() {
-                try_unpacking(volume, file, packing, stop).await?;
-            }
+            let pieces = changed(draft, None).await.at(WHAT)?;
             sync::each(AT_ONCE, pieces, &erase).await.at(WHAT)?;
-            fill(volume, file, packing, key, stop).await
+            fill(draft, file, packing, key, stop).await
         })
         .await
     })

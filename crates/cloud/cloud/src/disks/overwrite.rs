@@ -1,0 +1,154 @@
+//! New content for a disk that has users' data.
+//!
+//! The content goes into a draft beside the disk, and one write then makes the disk's name open the draft
+//! ([`backup_core::swap`]). So the name opens the old content or the new at every moment, whatever becomes of
+//! this process or of the source. The former image goes to the trash, and from there like a deleted one.
+
+use super::volumes::change;
+use super::{At, CLONE_SNAP, DELETED, Fail, discard, id, remove_snap};
+use backup::Draft;
+use backup::replace::{self, Former};
+use messages::OsdFlags;
+use rados::Local;
+use rados_core::Pool;
+use rbd_core::{Image, directory};
+use std::time::Duration;
+use types::Errno;
+
+/// A disk has one order at a time, so one name serves, and a successor finds the draft by it.
+pub(super) fn draft_name(name: &str) -> String {
+    backup_core::swap::draft_name(name, 0)
+}
+
+fn trash_label(name: &str) -> String {
+    format!("{name}{DELETED}")
+}
+
+/// A refusal may pass: a client closes the disk, or the next draft has the snapshot that this one lacks.
+fn failure(error: replace::Error, name: &str) -> Result<(), Fail> {
+    match error {
+        replace::Error::Refused(why) => Err(Fail::later(why)),
+        replace::Error::Failed(errno) => Err(errno).at(name),
+    }
+}
+
+async fn swap(pool: &Pool<Local>, name: &str, draft_id: &str) -> Result<(), Fail> {
+    // A swap that has begun must end, also in a pool that the draft has filled.
+    let pool = Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
+    let draft = draft_name(name);
+    let label = trash_label(name);
+    let swapped = replace::swap_names(&pool, name, &draft, draft_id, &label, Duration::ZERO);
+    swapped.await.or_else(|e| failure(e, name))
+}
+
+/// Clears what an interrupted order has left, and changes nothing of what the disk's name opens: a swap that
+/// has begun is ended, and any other draft is discarded.
+pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
+    let draft = draft_name(name);
+    if let Some(draft_id) = id(pool, &draft).await.at(name)? {
+        match directory::id_of(pool, name).await {
+            Ok(opened) if opened == draft_id => return swap(pool, name, &draft_id).await,
+            Ok(_) | Err(Errno::ENOENT) => {}
+            Err(e) => return Err(e).at(name),
+        }
+    }
+    discard(pool, &draft).await
+}
+
+/// Has `make` make the draft, whose name it gets. Gives the draft's RBD id.
+async fn make_draft(
+    pool: &Pool<Local>,
+    name: &str,
+    make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
+) -> Result<String, Fail> {
+    let draft = draft_name(name);
+    if let Err(fail) = make(&draft).await {
+        return discard(pool, &draft).await.and(Err(fail));
+    }
+    directory::id_of(pool, &draft).await.at(&draft)
+}
+
+/// Makes an image anew. Nothing of the former one stays, if there is one. `make` gets the draft's name.
+pub async fn rebuild(
+    pool: &Pool<Local>,
+    name: &str,
+    make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
+) -> Result<(), Fail> {
+    settle(pool, name).await?;
+    let draft_id = make_draft(pool, name, make).await?;
+    swap(pool, name, &draft_id).await
+}
+
+/// Makes a draft with the size, layout, features, metadata and snapshots of a volume.
+async fn imitate(pool: &Pool<Local>, draft: &str, former: &Former) -> Result<(), Fail> {
+    let made = async { Draft::like_former(pool, draft, 0, former).await?.close().await };
+    made.await.or_else(|e| match e.downcast_ref::<Errno>() {
+        Some(errno) => Err(*errno).at(draft),
+        None => Err(Fail::later(format!("{e:#}"))),
+    })
+}
+
+/// Copies a whole draft into a volume that mirroring or an RBD group knows by its id. A snapshot keeps the
+/// old content until the copy has ended.
+async fn copy_in(pool: &Pool<Local>, name: &str, draft_id: &str) -> Result<(), Fail> {
+    let draft = draft_name(name);
+    replace::replace(pool, name, &draft, draft_id, &trash_label(name)).await.or_else(|e| failure(e, name))?;
+
+    let undo = replace::undo_snapshot(draft_id);
+    change(pool, name, async |volume: &Image<Local>| remove_snap(volume, &undo).await).await?;
+    discard(pool, &draft).await
+}
+
+/// Ends what an earlier attempt at [`refill`] has begun. Only an order that overwrites the volume may do so.
+pub async fn resume(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
+    if let Some(draft_id) = id(pool, &draft_name(name)).await.at(name)?
+        && let Some(former) = Former::find(pool, name).await.at(name)?
+        && former.is_being_overwritten_by(&draft_id)
+    {
+        return copy_in(pool, name, &draft_id).await;
+    }
+    settle(pool, name).await
+}
+
+/// The clones of a volume stay with its former image, so the new one needs no snapshots for them.
+async fn remove_clone_snaps(volume: &Image<Local>) -> Result<(), Fail> {
+    for snap in volume.snaps().await.at(&volume.name())? {
+        if snap.info.name.ends_with(CLONE_SNAP) {
+            remove_snap(volume, &snap.info.name).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives a volume the content that `fill` writes, and keeps its snapshots. Call [`resume`] first.
+///
+/// `fill` gets the draft, which has zeros or the content of the newest snapshot.
+pub async fn refill(
+    pool: &Pool<Local>,
+    name: &str,
+    fill: impl AsyncFnOnce(&Image<Local>) -> Result<(), Fail>,
+) -> Result<(), Fail> {
+    let find = async || {
+        let former = Former::find(pool, name).await.at(name)?;
+        former.ok_or_else(|| Fail::never(format!("image {name} is not there")))
+    };
+
+    let former = find().await?;
+    former.await_free(pool).await.or_else(|e| failure(e, name))?;
+    let make = async |draft: &str| {
+        imitate(pool, draft, &former).await?;
+        change(pool, draft, fill).await?;
+
+        // What is in the way shows here, so that the draft is discarded.
+        let draft_id = directory::id_of(pool, draft).await.at(draft)?;
+        former.await_free(pool).await.or_else(|e| failure(e, name))?;
+        find().await?.check_snapshots(pool, &draft_id).await.or_else(|e| failure(e, name))
+    };
+    let draft_id = make_draft(pool, name, make).await?;
+
+    if former.is_overwritten {
+        return copy_in(pool, name, &draft_id).await;
+    }
+    swap(pool, name, &draft_id).await?;
+    change(pool, name, remove_clone_snaps).await
+}
