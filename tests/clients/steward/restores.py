@@ -1,9 +1,11 @@
 """See restores.sh. Arguments name the parts to run. A small S3 server shows the store, and can stop a restore halfway."""
 
 import http.server
+import itertools
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,10 +16,14 @@ import urllib.request
 from contextlib import contextmanager
 from pathlib import Path
 
+import rados
+from lockstep import Lockstep, kill, pause, paused, pid_of
 from o_http import openrc
+from rbd import Image
 from stewards import LOLIGO, T, loligo, run, say, until
 
-RC = openrc(os.environ["OWN"])
+OWN = os.environ["OWN"]
+RC = openrc(OWN)
 ROOT = RC["OS_AUTH_URL"].split("/identity")[0]
 STORE = Path(T, "store")
 CHUNKS = 8
@@ -69,14 +75,14 @@ def chunk_packs():
 
 
 @contextmanager
-def halfway(backup, *flags, passes=CHUNKS // 2):
+def halfway(backup, *flags, passes=CHUNKS // 2, command="restore"):
     """A restore that has read some chunks, and waits for the others."""
     Gate.passes = passes
     Gate.reached.clear()
     Gate.opened.clear()
     place = ["--url", f"s3:http://127.0.0.1:{gate.server_port}/store", "--key-file", f"{T}/key"]
     login = ["--access-key", "a", "--secret-key-file", f"{T}/key"]
-    process = subprocess.Popen([LOLIGO, "backup", "restore", backup, *flags, *place, *login])
+    process = subprocess.Popen([LOLIGO, "backup", command, backup, *flags, *place, *login])
     try:
         until("the restore is halfway", Gate.reached.is_set)
         yield process
@@ -394,7 +400,7 @@ def volumes():
     loligo("ceph", "osd", "pool", "create", "fast", "1")
     loligo("ceph", "auth", "get-or-create", "client.fast", "mon", "profile rbd", "osd", "profile rbd", "-o", f"{T}/keyring")
     login = ["--user", "fast", "--keyring", f"{T}/keyring"]
-    loligo("cloud", "backend", "add", "fast", "--pool", "fast", *login, "--dir", f"{os.environ['OWN']}/cloud")
+    loligo("cloud", "backend", "add", "fast", "--pool", "fast", *login, "--dir", f"{OWN}/cloud")
     move = {"os-migrate_volume": {"host": "loligo@fast"}}
     until("the backend takes it", lambda: call("POST", f"{CINDER}/volumes/{volume}/action", move)[0] == 202)
     until("it has moved", lambda: ok("GET", f"{CINDER}/volumes/{volume}")["volume"]["migration_status"] == "success")
@@ -475,6 +481,200 @@ def stock_actions():
     rbd("rename", "images/away", f"images/{IMAGE}")
 
 
+def has_object(pool, name):
+    with cluster.open_ioctx(pool) as io:
+        try:
+            return bool(io.stat(name))
+        except rados.ObjectNotFound:
+            return False
+
+
+def kill_when(what, is_reached, *words):
+    """Runs a command in lockstep with the OSD, and kills it at a state of the pools."""
+    osd = pid_of(OWN, "osd.0")
+    with paused(osd):
+        process = subprocess.Popen([LOLIGO, *words])
+        pause(process.pid)
+    try:
+        with Lockstep(osd, process.pid) as steps:
+            steps.until(what, is_reached)
+            process.kill()
+    finally:
+        process.kill()
+        process.wait()
+
+
+def as_new():
+    def named(name):
+        return [volume["id"] for volume in ok("GET", f"{CINDER}/volumes")["volumes"] if volume["name"] == name]
+
+    volume = new_volume("original")
+    blank = content(f"volumes/volume-{volume}")
+    saved = scribble(f"volumes/volume-{volume}")
+    backup = save(f"volume:{volume}")
+    newer = scribble(f"volumes/volume-{volume}")
+
+    say("--new loses its source halfway, and leaves no volume")
+    with halfway(backup, "--new", f"{OWN}/openrc") as process, without_chunks():
+        Gate.opened.set()
+        assert process.wait() == 1
+    until("its volume is gone", lambda: not named("unfinished restore"))
+
+    say("--new is killed, and leaves an empty volume whose name says so")
+    with halfway(backup, "--new", f"{OWN}/openrc") as process:
+        process.kill()
+    [unfinished] = named("unfinished restore")
+    assert content(f"volumes/volume-{unfinished}") == blank
+    assert named("original") == [volume]
+
+    twin = loligo("backup", "restore", backup, "--new", f"{OWN}/openrc").split()[1]
+    assert content(f"volumes/volume-{twin}") == saved
+    assert content(f"volumes/volume-{volume}") == newer
+
+
+def all_disks():
+    names = [f"volume-{new_volume(name)}" for name in ("first", "second", "present")]
+    saved = {name: scribble(f"volumes/{name}") for name in names}
+    loligo("backup", "create", "cloud")
+    present = names.pop()
+    newer = scribble(f"volumes/{present}")
+
+    def lose():
+        for name in restored():
+            rbd("trash", "mv", f"volumes/{name}")
+
+    def restored():
+        """The lost disks that are listed again. Each must be whole."""
+        listed = [name for name in rbd("ls", "volumes").split() if name in names]
+        for name in listed:
+            assert content(f"volumes/{name}") == saved[name]
+        assert content(f"volumes/{present}") == newer
+        return listed
+
+    say("restore-all loses its source in the second disk, or is killed there")
+    lose()
+    with halfway("cloud", command="restore-all", passes=CHUNKS + 3) as process, without_chunks():
+        Gate.opened.set()
+        assert process.wait() == 1
+    assert len(restored()) == 1
+    lose()
+    with halfway("cloud", command="restore-all", passes=CHUNKS + 3) as process:
+        process.kill()
+    assert len(restored()) == 1
+    loligo("backup", "restore-all")
+    assert len(restored()) == 2
+
+    say("restore-all is killed while it names a disk, and is repeated without its source")
+    rbd("trash", "mv", f"volumes/{names[0]}")
+    kill_when("the disk has its name", lambda: has_object("volumes", f"rbd_id.{names[0]}"), "backup", "restore-all")
+    assert content(f"volumes/{names[0]}") == saved[names[0]]
+    with without_chunks():
+        loligo("backup", "restore-all")
+    assert len(restored()) == 2
+
+
+def mend():
+    name = "volume-00000000-0000-4000-8000-000000000000"
+    rbd("create", "-s", "32M", f"volumes/{name}")
+    saved = scribble(f"volumes/{name}")
+    image_id = json.loads(rbd("info", "--format", "json", f"volumes/{name}"))["id"]
+
+    for what, is_reached in [
+        ("the image is in the trash", lambda: image_id in rbd("trash", "ls", "volumes")),
+        ("its name opens nothing", lambda: not has_object("volumes", f"rbd_id.{name}")),
+        ("it has left the directory", lambda: name not in rbd("ls", "volumes")),
+    ]:
+        say(f"check --mend is killed when {what}")
+        kill_when(what, is_reached, "backup", "check", "--mend")
+        loligo("backup", "check", "--mend")
+        assert name not in rbd("ls", "volumes")
+        rbd("trash", "restore", f"volumes/{image_id}")
+        assert content(f"volumes/{name}") == saved
+    rbd("rm", f"volumes/{name}")
+
+
+def snapshot_retention():
+    say("the steward is killed while it removes expired snapshots")
+    loligo("ceph", "osd", "pool", "create", "r", "1")
+    rbd("create", "-s", "32M", "r/disk")
+    old = [f"scheduled-snaps-2020-01-0{day}-00_00_00_UTC" for day in range(1, 5)]
+    saved = {}
+    for name in ["by-hand", *old]:
+        saved[name] = scribble("r/disk")
+        rbd("snap", "create", f"r/disk@{name}")
+    head = scribble("r/disk")
+
+    def snapshots():
+        with cluster.open_ioctx("r") as io, Image(io, "disk", read_only=True) as image:
+            return [snapshot["name"] for snapshot in image.list_snaps()]
+
+    def check_whole():
+        left = snapshots()
+        assert {"by-hand", old[-1]} < set(left), left
+        assert set(left) - set(saved), "the new snapshot comes first"
+        for name in left:
+            assert content(f"r/disk@{name}") == saved.get(name, head)
+        assert content("r/disk") == head
+
+    loligo("schedule", "add", "snaps", "snapshot", "rbd:r/disk", "--when", "every 5000w", "--keep", "last=2")
+    with Lockstep(pid_of(OWN, "osd.0"), pid_of(OWN, "steward")) as steps:
+        waiting = subprocess.Popen([LOLIGO, "schedule", "run", "snaps"])
+        steps.until("the oldest snapshot is gone", lambda: old[0] not in snapshots())
+        kill(steps.client)
+    waiting.kill()
+    waiting.wait()
+    assert old[-2] in snapshots()
+    check_whole()
+
+
+def records():
+    """Each restored copy takes the storage over from the cloud before it, so this part is the last."""
+    volume = new_volume("recorded")
+    file = Path(T, "records")
+    folder = Path(OWN, "restored")
+    loligo("cloud", "backup", file, "--dir", OWN)
+    command = [LOLIGO, "cloud", "restore", file, "--dir", folder]
+
+    say("cloud restore overwrites no cloud, and takes no file that is cut short or missing")
+    assert "has a store already" in loligo("cloud", "restore", file, "--dir", f"{OWN}/cloud", code=1)
+    assert state(f"{CINDER}/volumes/{volume}") == "available"
+    Path(T, "half").write_bytes(file.read_bytes()[: file.stat().st_size // 2])
+    for source in "half", "missing":
+        loligo("cloud", "restore", f"{T}/{source}", "--dir", folder, code=1)
+        assert not folder.exists()
+
+    def serves():
+        try:
+            return call("GET", f"{CINDER}/volumes/{volume}")[0] == 200
+        except OSError:
+            return False
+
+    kill(pid_of(OWN, "cloud"))
+    kills = 0
+    for syscall in "fsync", "fdatasync":
+        for count in itertools.count(1):
+            inject = f"inject={syscall}:signal=KILL:when={count}"
+            code = subprocess.run(["strace", "-f", "-o", os.devnull, "-e", f"trace={syscall}", "-e", inject, *command]).returncode
+            if code == 0:
+                shutil.rmtree(folder)
+                break
+
+            say(f"cloud restore was killed at its {syscall} number {count}")
+            assert code == -signal.SIGKILL
+            kills += 1
+            again = subprocess.run(command, capture_output=True, text=True)
+            assert again.returncode == 0 or "has a store already" in again.stderr, again.stderr
+            with subprocess.Popen([LOLIGO, "cloud", "-f", "--dir", folder, "--listen", ROOT.split("//")[1]]) as restored:
+                try:
+                    until("the restored cloud has the volume", serves)
+                finally:
+                    restored.kill()
+            shutil.rmtree(folder)
+    assert kills > 3
+
+
+cluster = rados.Rados(conffile="")
+cluster.connect()
 gate = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Gate)
 gate.handle_error = lambda *_: None
 threading.Thread(target=gate.serve_forever, daemon=True).start()
@@ -492,6 +692,6 @@ IMAGE = ok("POST", "/image/v2/images", {"name": "base", "disk_format": "raw", "c
 ok("PUT", f"/image/v2/images/{IMAGE}/file", b"x" * 4096)
 FLAVOR = ok("POST", "/compute/v2.1/flavors", {"flavor": {"name": "least", "ram": 64, "vcpus": 1, "disk": 1}})["flavor"]["id"]
 
-PARTS = {part.__name__: part for part in (images, histories, servers, stock_actions, volumes, unfinalized)}
+PARTS = [images, histories, servers, stock_actions, volumes, unfinalized, all_disks, as_new, mend, snapshot_retention, records]
 for name in sys.argv[1:]:
-    PARTS[name]()
+    {part.__name__: part for part in PARTS}[name]()

@@ -138,7 +138,11 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
         Finding::Snapshot(id, _) => ("DELETE", format!("{volumes}/snapshots/{id}"), json!({})),
         Finding::Unrecorded(name, image) => {
             let pool = pool(&cluster.rados, name).await?;
-            backup::disks::check_unused(&pool, image).await?;
+
+            // A move that was interrupted has left the image listed, but its name opens nothing.
+            if directory::id_of(&pool, image).await != Err(Errno::ENOENT) {
+                backup::disks::check_unused(&pool, image).await?;
+            }
             return match directory::trash_move(&pool, image, TRASH_DELAY).await {
                 Err(Errno::ENOENT) => Ok(()),
                 moved => Ok(moved?),
