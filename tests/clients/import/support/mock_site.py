@@ -43,6 +43,7 @@ class Site:
         self.lists, self.children, self.images, self.macs = defaultdict(list), {}, defaultdict(list), 0
         # Further services of its catalog, and the requests that would have changed it.
         self.catalog, self.changes = [], []
+        self.change_status = 202
         self.hash = bcrypt.hashpw(b"old", bcrypt.gensalt(4)).decode()
         self.add("domains", "default", id="default", name="Default")
         self.role = self.add("roles", "member")
@@ -172,7 +173,7 @@ class Site:
             def do_PUT(self):
                 self.rfile.read(int(self.headers["content-length"]))
                 site.changes.append(f"{self.command} {self.path}")
-                return self.answer(202, {})
+                return self.answer(site.change_status, {})
 
             def do_POST(self):
                 if self.path != "/identity/v3/auth/tokens":
