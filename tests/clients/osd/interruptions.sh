@@ -25,13 +25,14 @@ crash() {
   quietly osd down "$@"
 }
 freeze() { kill -STOP "$(cat "$D/run/osd.$1.pid")"; }
+pg_of() { our ceph osd map "$1" x -f json | jq -r .pgid; }
 # one_pg POOL OSD...: a pool of one PG on these OSDs; prints the PG.
 one_pg() {
   local pg
   quietly osd pool create "$1" 1 --autoscale-mode off
   quietly osd pool set "$1" size $(($# - 1)) --yes-i-really-mean-it
   quietly osd pool set "$1" min_size 1
-  pg=$(our ceph osd map "$1" x -f json | jq -r .pgid)
+  pg=$(pg_of "$1")
   quietly osd pg-upmap "$pg" "${@:2}"
   soon "pg $pg is not on its OSDs" answers "$pg" '[.state, .acting]' "[\"active+clean\",[$(IFS=, && echo "${*:2}")]]"
   echo "$pg"
@@ -42,15 +43,18 @@ fill() {
   for name in "${@:3}"; do our rados -p "$1" put "$name" "$T/$2"; done
 }
 has_changed() { answers "$1" "[.info.last_update != $2, .acting]" '[true,[0,1]]'; }
-# interrupt PG ARGUMENT...: kills a command, and the PG's OSDs 0 and 1, between its first change and the answer.
+# interrupt POOL ARGUMENT...: kills a command, and the pool's OSDs 0 and 1, between its first change and the answer.
 interrupt() {
-  local before command
-  soon "pg $1 is not active" answers "$1" '[(.state | startswith("active")), .acting]' '[true,[0,1]]'
-  before=$(query "$1" .info.last_update)
+  local pg before command
+  pg=$(pg_of "$1")
+  soon "pg $pg is not active" answers "$pg" '[(.state | startswith("active")), .acting]' '[true,[0,1]]'
+  # A primary writes only when its replica has promised space, which a stopped one cannot do.
+  fill "$1" new primer
+  before=$(query "$pg" .info.last_update)
   freeze 1
   "$LOLIGO" "${@:2}" >/dev/null 2>&1 &
   command=$!
-  soon "${*:2} changes nothing" has_changed "$1" "$before"
+  soon "${*:2} changes nothing" has_changed "$pg" "$before"
   kill -9 "$command" 2>/dev/null || :
   wait "$command" 2>/dev/null || :
   crash 0 1
@@ -71,17 +75,17 @@ quietly config set mon mon_allow_pool_size_one true
 head -c 300K /dev/urandom >"$T/old"
 head -c 400K /dev/urandom >"$T/new"
 head -c 9M /dev/urandom >"$T/large"
-one_pg neighbour 0 1 >/dev/null
+kept=$(one_pg neighbour 0 1)
 fill neighbour large object
-target=$(one_pg target 0 1)
+one_pg target 0 1 >/dev/null
 one_pg source 2 >/dev/null
 
 say "rados cp and cppool"
 fill source new a b
 fill target old a b
-interrupt "$target" rados -p source cp a --target-pool target
+interrupt target rados -p source cp a --target-pool target
 is_either target a old new
-interrupt "$target" rados cppool source target
+interrupt target rados cppool source target
 for name in a b; do is_either target $name old new; done
 our rados cppool source target >/dev/null 2>&1
 for name in a b; do must_hold target $name new; done
@@ -103,14 +107,14 @@ must_hold target a old
 say "rados rollback, rm and purge"
 our rados -p target mksnap before >/dev/null
 fill target new a c d
-interrupt "$target" rados -p target rollback a before
+interrupt target rados -p target rollback a before
 is_either target a new old
 our rados -p target rollback a before >/dev/null
 must_hold target a old
-interrupt "$target" rados -p target rm a b
+interrupt target rados -p target rm a b
 is_whole_or_absent target a old
 must_hold target b new
-interrupt "$target" rados purge target --yes-i-really-really-mean-it
+interrupt target rados purge target --yes-i-really-really-mean-it
 is_whole_or_absent target b new
 for name in c d; do is_whole_or_absent target $name new; done
 our rados purge target --yes-i-really-really-mean-it >/dev/null
@@ -137,7 +141,8 @@ start 0
 soon "the PG is not active" answers "$damaged" '[(.state | test("active.clean")), .acting]' '[true,[0,1,2]]'
 stamp=$(query "$damaged" .info.stats.last_deep_scrub_stamp)
 soon "the manager takes no repair" our ceph pg repair "$damaged" 2>/dev/null
-soon "the repair does not end" answers "$damaged" "[.state, .info.stats.last_deep_scrub_stamp > $stamp]" '["active+clean",true]'
+soon "the repair does not end" \
+  answers "$damaged" "[.state, .info.stats.last_deep_scrub_stamp > $stamp]" '["active+clean",true]'
 stop TERM osd.0
 for name in bad{1..4} good; do tool 0 --pgid "$damaged" "$name" get-bytes | cmp - "$T/old"; done
 start 0
@@ -173,22 +178,29 @@ survives() {
       [ $status != 0 ] || break
       same $status 137 "$(cat "$T/said")"
       kills=$((kills + 1))
-      tool copy --op fsck >/dev/null
       "$1"
     done
   done
   ((kills > 2)) || die "${*:2} was killed only $kills times"
 }
-kept=$(our ceph osd map neighbour x -f json | jq -r .pgid)
 stores() { tool copy --pgid "$1" "$2" get-bytes 2>/dev/null | cmp -s - "$T/$3"; }
 has_pg() { tool copy --op list-pgs | grep -qxF "$1"; }
-has_neighbours() { stores "$damaged" good old || die "another PG is damaged"; }
-is_old_or_new() { has_neighbours && { stores "$kept" object large || stores "$kept" object new || die "a mixed object"; }; }
+has_neighbours() {
+  tool copy --op fsck >/dev/null
+  stores "$damaged" good old || die "another PG is damaged"
+}
+is_old_or_new() {
+  has_neighbours
+  stores "$kept" object large || stores "$kept" object new || die "a mixed object"
+}
 is_object_whole_or_gone() {
   has_neighbours
   stores "$kept" object large || same "$(tool copy --op list --pgid "$kept")" ""
 }
-is_pg_whole_or_gone() { has_neighbours && { stores "$kept" object large || ! has_pg "$kept" || die "a part of a PG"; }; }
+is_pg_whole_or_gone() {
+  has_neighbours
+  stores "$kept" object large || ! has_pg "$kept" || die "a part of a PG"
+}
 is_stored_or_exported() {
   is_pg_whole_or_gone
   has_pg "$kept" || tool copy --op import --file "$T/export" >/dev/null
@@ -198,12 +210,22 @@ survives is_old_or_new --pgid "$kept" object set-bytes "$T/new"
 survives is_object_whole_or_gone --pgid "$kept" object remove
 survives is_pg_whole_or_gone --op remove --pgid "$kept" --force
 survives is_stored_or_exported --op export-remove --pgid "$kept" --file "$T/export"
-is_unchanged() { has_neighbours && { stores "$kept" object large || die "the object is damaged"; }; }
-survives is_unchanged --op repair
 expect_fail 1 "Is a directory" tool 0 --pgid "$kept" object set-bytes "$T"
 tool 0 --op export-remove --pgid "$kept" --file "$T/saved" >/dev/null 2>&1
 survives is_pg_whole_or_gone --op import --file "$T/saved"
 tool 0 --op import --file "$T/saved" >/dev/null
+
+say "objectstore-tool --op repair, of a wiped journal"
+can_be_repaired() {
+  tool copy --op repair --force >/dev/null 2>&1
+  has_neighbours
+  stores "$kept" object large || die "the object is damaged"
+}
+journal=$D/osd/ceph-0/journal
+mv "$journal" "$T/journal"
+truncate -r "$T/journal" "$journal"
+survives can_be_repaired --op repair --force
+mv "$T/journal" "$journal"
 rm -rf "$D/osd/ceph-copy"
 start 0
 
@@ -222,7 +244,7 @@ quietly osd lost 2 --yes-i-really-mean-it
 quietly osd unset norecover
 has_unfound() { [ "$(our ceph pg "$unfound" list_unfound 2>/dev/null | jq .num_unfound)" = "$1" ]; }
 soon "no object is unfound" has_unfound 3
-interrupt "$unfound" ceph pg "$unfound" mark_unfound_lost revert
+interrupt unfound ceph pg "$unfound" mark_unfound_lost revert
 soon "the command cannot be repeated" our ceph pg "$unfound" mark_unfound_lost revert >/dev/null 2>&1
 for name in changed{1..3} untouched; do must_hold unfound "$name" old; done
 
@@ -246,15 +268,16 @@ must_hold lost later new
 must_hold neighbour object large
 
 say "mon rebuild"
+quietly config-key set marker only-in-the-former-store
 our down --dir "$D" >/dev/null
-store_sums() { find "$D/mon" -type f -size +16k -exec sha256sum {} + | cut -d' ' -f1; }
-former=$(store_sums)
-[ -n "$former" ] || die "the monitor has no store"
+# A look at a store changes its header, so a marker tells the former one from new ones.
+has_former_store() { grep -rqaF only-in-the-former-store "$D/mon"; }
+has_former_store || die "the store has no marker"
 for calls in rename,renameat,renameat2 fsync,fdatasync; do
   for ((step = 1; ; step++)); do
     status=0
     { killed_at "$calls" $step mon rebuild --dir "$D" --set-aside; } >"$T/said" 2>&1 || status=$?
-    store_sums | grep -qF "$former" || die "the former store is gone"
+    has_former_store || die "the former store is gone"
     [ $status != 0 ] || break
     same $status 137 "$(cat "$T/said")"
   done
