@@ -155,9 +155,8 @@ pub fn unused(keys: &mut Fields, notes: &mut Vec<String>) -> Result<Vec<(String,
 fn addresses(config: &mut Fields, options: [&str; 2]) -> Result<Vec<IpAddr>, String> {
     let mut addresses = Vec::new();
     for option in options {
-        let Some(text) = config.take(option).filter(|text| text != "dhcp" && text != "auto") else {
-            continue;
-        };
+        let is_mode = |text: &str| matches!(text, "dhcp" | "auto" | "manual");
+        let Some(text) = config.take(option).filter(|text| !is_mode(text)) else { continue };
         let address = text.split('/').next().unwrap_or_default();
         addresses.push(address.parse().map_err(|_| format!("{option}={text} is no address"))?);
     }

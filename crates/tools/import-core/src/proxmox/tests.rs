@@ -114,6 +114,20 @@ fn each_loss_has_a_note() {
 }
 
 #[test]
+fn each_mode_of_an_ipconfig_is_accepted() {
+    for (config, addresses) in [
+        ("ip=10.0.0.5/24,ip6=manual", 1),
+        ("ip=manual,ip6=2001:db8::5/64", 1),
+        ("ip=manual", 0),
+        ("ip=dhcp,ip6=dhcp", 0),
+        ("ip6=auto", 0),
+    ] {
+        let guest = guest(&format!("net0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nipconfig0: {config}"));
+        assert_eq!(guest.map(|guest| guest.cards[0].addresses.len()), Ok(addresses), "{config}");
+    }
+}
+
+#[test]
 fn a_description_is_decoded_in_both_of_its_forms() {
     for lines in ["#B%C3%BCcher%3A\n#all", "description: B%C3%BCcher%3A%0Aall%0A"] {
         assert_eq!(plan(lines).of(Kind::Server)[0]["description"], "Bücher:\nall");
