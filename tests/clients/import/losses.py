@@ -74,6 +74,20 @@ def nothing_stops_while_a_server_has_no_host(site, target):
     same(site.changes, [])
 
 
+def a_deleted_server_is_no_obstacle_but_a_trunked_one_is(site, target):
+    project, user, network = add_router(site, "stale", 951)
+    site.port("stale", network, 5, project, "compute:nova", id_of("servers", "deleted"))
+    run(site, target, IMPORT, code=0)
+    trial = "hand-over --router stale --stop-at clouds.yaml --dry-run"
+    expect(target.run(trial), id_of("servers", "deleted"), "Nova does not know it")
+
+    parent, *_ = site.server(951, project, user, site.public)
+    subport, *_ = site.port("stale-subport", network, 6, project, "trunk:subport", "")
+    site.add("trunks", "stale", project_id=project, port_id=parent,
+             sub_ports=[{"port_id": subport, "segmentation_type": "vlan", "segmentation_id": 7}])
+    expect(target.run(trial, code=1), "server s951", "would lose its router")
+
+
 def nothing_stops_while_a_server_would_be_cut_off(site, target):
     place = add_router(site, "mixed", 904)
     site.server(912, *place)
@@ -99,5 +113,6 @@ CHECKS = [
     a_router_behind_a_firewall_comes_disabled,
     a_shelved_server_comes_with_its_reserved_volumes,
     nothing_stops_while_a_server_has_no_host,
+    a_deleted_server_is_no_obstacle_but_a_trunked_one_is,
     nothing_stops_while_a_server_would_be_cut_off,
 ]

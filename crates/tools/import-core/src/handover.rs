@@ -4,6 +4,25 @@ use crate::field;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Each port's network, with the port that a device has plugged in: that port itself, or its trunk's parent.
+fn connections<'v>(ports: &'v [Value], trunks: &[Value]) -> Vec<(&'v str, &'v Value)> {
+    let by_id: BTreeMap<&str, &Value> = ports.iter().map(|port| (field(port, "id"), port)).collect();
+
+    let mut parents = BTreeMap::new();
+    for trunk in trunks {
+        let Some(parent) = by_id.get(field(trunk, "port_id")) else { continue };
+        for subport in trunk["sub_ports"].as_array().into_iter().flatten() {
+            parents.insert(field(subport, "port_id"), *parent);
+        }
+    }
+
+    let connection = |port: &'v Value| {
+        let plugged = parents.get(field(port, "id")).copied().unwrap_or(port);
+        (field(port, "network_id"), plugged)
+    };
+    ports.iter().map(connection).collect()
+}
+
 /// The servers that share a tunneled network with these units, but are not among them, each with that
 /// network.
 ///
@@ -13,6 +32,7 @@ pub fn stranded_servers<'v>(
     units: &[Value],
     networks: &'v [Value],
     ports: &'v [Value],
+    trunks: &[Value],
     amphorae: &[Value],
 ) -> BTreeMap<&'v str, &'v str> {
     let moving: BTreeSet<&str> = units.iter().map(|unit| field(unit, "id")).collect();
@@ -23,17 +43,21 @@ pub fn stranded_servers<'v>(
     let tunneled: BTreeSet<&str> =
         networks.iter().filter(is_tunneled).map(|network| field(network, "id")).collect();
 
-    // Octavia puts `lb-` before a balancer's id.
-    let moves = |port: &&Value| moving.contains(field(port, "device_id").trim_start_matches("lb-"));
-    let mut affected: BTreeSet<&str> =
-        ports.iter().filter(moves).map(|port| field(port, "network_id")).collect();
-    affected.retain(|network| tunneled.contains(network));
+    let connections = connections(ports, trunks);
+    let mut affected = BTreeSet::new();
+    for &(network, port) in &connections {
+        // Octavia puts `lb-` before a balancer's id.
+        let device = field(port, "device_id").trim_start_matches("lb-");
+        if moving.contains(device) && tunneled.contains(network) {
+            affected.insert(network);
+        }
+    }
 
     let mut stranded = BTreeMap::new();
-    for port in ports.iter().filter(|port| field(port, "device_owner").starts_with("compute:")) {
+    for (network, port) in connections {
         let server = field(port, "device_id");
-        let network = field(port, "network_id");
-        let stays = !server.is_empty() && !moving.contains(server) && !amphorae.contains(server);
+        let is_server = field(port, "device_owner").starts_with("compute:") && !server.is_empty();
+        let stays = is_server && !moving.contains(server) && !amphorae.contains(server);
         if stays && affected.contains(network) {
             stranded.insert(server, network);
         }
@@ -62,7 +86,31 @@ mod tests {
         .map(|(network, device, owner)| json!({"network_id": network, "device_id": device, "device_owner": owner}));
 
         let units = [json!({"id": "router"}), json!({"id": "moves"})];
-        let stranded = stranded_servers(&units, &networks, &ports, &[json!({"compute_id": "amphora"})]);
+        let stranded = stranded_servers(&units, &networks, &ports, &[], &[json!({"compute_id": "amphora"})]);
         assert_eq!(stranded, [("stays", "inner")].into());
+    }
+
+    #[test]
+    fn a_subport_counts_as_a_port_of_its_trunks_server() {
+        let networks = [("inner", "geneve"), ("public", "flat")]
+            .map(|(id, kind)| json!({"id": id, "provider:network_type": kind}));
+        let ports = [
+            ("interface", "inner", "router", "network:router_interface"),
+            ("plain", "inner", "neighbour", "compute:nova"),
+            ("parent", "public", "trunked", "compute:nova"),
+            ("subport", "inner", "", "trunk:subport"),
+        ]
+        .map(|(id, network, device, owner)| {
+            json!({"id": id, "network_id": network, "device_id": device, "device_owner": owner})
+        });
+        let trunks = [json!({"port_id": "parent", "sub_ports": [{"port_id": "subport"}]})];
+
+        for (moving, staying) in [(["router", "neighbour"], "trunked"), (["trunked", "other"], "neighbour")] {
+            let units = moving.map(|id| json!({"id": id}));
+            assert_eq!(
+                stranded_servers(&units, &networks, &ports, &trunks, &[]),
+                [(staying, "inner")].into()
+            );
+        }
     }
 }

@@ -128,16 +128,28 @@ async fn stop(source: &Source, unit: &Value) -> anyhow::Result<()> {
     source.ask(service, method, &path, &body).await.map(drop)
 }
 
+/// False if Nova's endpoint is missing or wrong. Then a server that is not found may well exist.
+async fn lists_servers(source: &Source) -> anyhow::Result<bool> {
+    Ok(source.get(OLD_COMPUTE, "/servers/detail?limit=1", "servers").await?.is_array())
+}
+
 /// The servers that would be cut off at the source, by what the source has now.
 async fn stranded_at(source: &Source, units: &[Value]) -> anyhow::Result<Vec<Finding>> {
     let networks = source.main_list(NETWORK, "/v2.0/networks?limit=500", "networks").await?;
     let ports = source.main_list(NETWORK, "/v2.0/ports?limit=500", "ports").await?;
+    let trunks = source.list(NETWORK, "/v2.0/trunks?limit=500", "trunks").await?;
     let amphorae = source.list(BALANCER, "/v2/octavia/amphorae", "amphorae").await?;
-    let stranded = stranded_servers(units, &networks, &ports, &amphorae);
+    let stranded = stranded_servers(units, &networks, &ports, &trunks, &amphorae);
 
     let mut found = Vec::new();
     for (id, network) in stranded {
         let server = source.get(OLD_COMPUTE, &format!("/servers/{}", encoded(id)), "server").await?;
+        if server.is_null() && lists_servers(source).await? {
+            let message = format!("Nova does not know it, but it still has a port on network {network}.");
+            found.push(Finding::new(false, "server", &json!({"id": id}), message));
+            continue;
+        }
+
         let message = format!(
             "It has not come, and would lose its router and its neighbours on network {network}. Import it first, or \
              move it to another network."
