@@ -110,6 +110,7 @@ pub fn domain(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             let note = format!("It is called {} here, and logins must say so.", own.name);
             import.note(note);
         }
+        // `loligo import` sends it enabled, and its users and projects disabled. Release 0.4's does not.
         if !row.enabled {
             return refuse(
                 "It is disabled, and here it has the administrator. Disable its users one by one.",

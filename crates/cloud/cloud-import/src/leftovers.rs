@@ -58,7 +58,7 @@ fn harmless(kind: Kind) -> &'static [&'static str] {
             "schema",
         ],
         Kind::QosPolicy | Kind::AddressScope | Kind::SubnetPool | Kind::SecurityGroup => &[
-            // It depends on who asks. The RBAC policies bring it.
+            // It depends on who asks. The RBAC policies bring it. The client adds those that Train lacks.
             "shared",
             // They repeat other fields or records.
             "rules.qos_policy_id ip_version security_group_rules",

@@ -3,9 +3,11 @@
 //! Ring 2. The cloud's side is `cloud-import`.
 //! - [`clouds`], [`hashes`], [`proxmox`]: the files that an operator gives. [`text`]: their encodings.
 //! - [`Plan`]: the records, in their order. [`openstack`]: joins a source's lists with the pools' images.
+//! - `default_domain`: what comes of a source whose Default domain is disabled.
 //! - [`handover`]: finds the servers that a handover would cut off.
 
 pub mod clouds;
+mod default_domain;
 pub mod handover;
 pub mod hashes;
 pub mod openstack;
@@ -34,9 +36,9 @@ fn check(holds: bool, otherwise: &str) -> Result<(), String> {
     holds.then_some(()).ok_or_else(|| otherwise.to_owned())
 }
 
-/// An id that is the same in each run, for something of a server that has none at the source.
-fn derived_id(server: &str, what: &str) -> String {
-    let digest = Sha256::digest(format!("{server} {what}"));
+/// An id that is the same in each run, for a part of a record that has none at the source.
+fn derived_id(owner: &str, what: &str) -> String {
+    let digest = Sha256::digest(format!("{owner} {what}"));
     uuid::Builder::from_random_bytes(std::array::from_fn(|n| digest[n])).into_uuid().to_string()
 }
 

@@ -1,7 +1,7 @@
 //! A source's lists become the cloud's records: without what only serves stock's own machinery, with their
 //! hashes, and with the places of their data.
 
-use crate::{Finding, Plan, Pools, derived_id, field, hashes};
+use crate::{Finding, Plan, Pools, default_domain, derived_id, field, hashes};
 use cloud_api::import::Kind;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +46,8 @@ pub fn close_firewalled(plan: &mut Plan, groups: &[Value]) {
         let ports = Vec::from_iter(group["ports"].as_array().into_iter().flatten().filter_map(Value::as_str));
         if !ports.is_empty() {
             let message = format!(
-                "Its ports come disabled, and so do their routers: {}. Use security groups, and then enable them.",
+                "Its ports come disabled, and so do their routers: {}. Use security groups, and then enable \
+                 them. Those that have come before stay as they are, and a note names each open one.",
                 ports.join(", ")
             );
             plan.findings.push(Finding::new(true, "firewall group", group, message));
@@ -112,6 +113,30 @@ fn drop_machinery(plan: &mut Plan, amphorae: &[Value]) {
     for group in plan.of_mut(Kind::SecurityGroup) {
         group["security_group_rules"].take();
     }
+}
+
+/// Before Ussuri, address scopes and subnet pools had no RBAC policies, and `shared` meant all projects.
+fn add_implied_policies(plan: &mut Plan) {
+    let with_policy: BTreeSet<&str> =
+        plan.of(Kind::RbacPolicy).iter().map(|policy| field(policy, "object_id")).collect();
+
+    let mut implied = Vec::new();
+    for (kind, object_type) in [(Kind::AddressScope, "address_scope"), (Kind::SubnetPool, "subnetpool")] {
+        for object in plan.of(kind) {
+            let id = field(object, "id");
+            if object["shared"] == true && !with_policy.contains(id) {
+                implied.push(json!({
+                    "id": derived_id(id, "shared"),
+                    "project_id": object["project_id"],
+                    "object_type": object_type,
+                    "object_id": id,
+                    "action": "access_as_shared",
+                    "target_tenant": "*",
+                }));
+            }
+        }
+    }
+    plan.of_mut(Kind::RbacPolicy).extend(implied);
 }
 
 /// A project's parent comes before it, and numbers are kept only while they rise.
@@ -201,6 +226,8 @@ fn locate(plan: &mut Plan, pools: &Pools) {
 /// Completes the records that a source has listed.
 pub fn complete(plan: &mut Plan, amphorae: &[Value], hashes: &BTreeMap<String, String>, pools: &Pools) {
     drop_machinery(plan, amphorae);
+    default_domain::close_if_disabled(plan);
+    add_implied_policies(plan);
     order(plan);
     add_hashes(plan, hashes);
     locate(plan, pools);
@@ -245,6 +272,94 @@ mod tests {
 
         rules[0]["protocol"] = "tcp".into();
         assert!(!are_usual_default_rules(&rules));
+    }
+
+    fn completed(records: &[(Kind, Value)]) -> Plan {
+        let mut plan = Plan::default();
+        for (kind, list) in records {
+            plan.of_mut(*kind).clone_from(list.as_array().unwrap());
+        }
+        complete(&mut plan, &[], &BTreeMap::new(), &Pools::new());
+        plan
+    }
+
+    fn with_default_domain(is_enabled: bool) -> Plan {
+        let owned = |prefix: &str| {
+            let names = [("admin", "default"), ("ann", "default"), ("bob", "other")];
+            let record =
+                |(name, domain)| json!({"id": format!("{prefix}{name}"), "name": name, "domain_id": domain});
+            Value::from_iter(names.map(record))
+        };
+        let assignments = json!([
+            {"id": "own", "user": {"id": "admin"}, "scope": {"project": {"id": "p-admin"}}},
+            {"id": "on-admin", "user": {"id": "bob"}, "scope": {"project": {"id": "p-admin"}}},
+            {"id": "on-domain", "group": {"id": "all"}, "scope": {"domain": {"id": "default"}}},
+            {"id": "on-disabled", "user": {"id": "bob"}, "scope": {"project": {"id": "p-ann"}}},
+        ]);
+        let credentials = json!([{"id": "admins", "user_id": "admin"}, {"id": "anns", "user_id": "ann"}]);
+        completed(&[
+            (
+                Kind::Domain,
+                json!([{"id": "default", "enabled": is_enabled}, {"id": "other", "enabled": true}]),
+            ),
+            (Kind::Project, owned("p-")),
+            (Kind::User, owned("")),
+            (Kind::Assignment, assignments),
+            (Kind::ApplicationCredential, credentials.clone()),
+            (Kind::Credential, credentials),
+        ])
+    }
+
+    fn disabled(plan: &Plan, kind: Kind) -> Vec<&str> {
+        let records = plan.of(kind).iter().filter(|record| record["enabled"] == false);
+        records.map(|record| field(record, "id")).collect()
+    }
+
+    #[test]
+    fn users_and_projects_of_a_disabled_default_domain_come_disabled() {
+        let plan = with_default_domain(false);
+        assert_eq!(disabled(&plan, Kind::User), ["ann"]);
+        assert_eq!(disabled(&plan, Kind::Project), ["p-ann"]);
+        assert!(disabled(&plan, Kind::Domain).is_empty());
+        assert!(plan.findings[0].to_string().starts_with("note: domain default"), "{:?}", plan.findings);
+
+        let plan = with_default_domain(true);
+        assert!(disabled(&plan, Kind::User).is_empty());
+        assert_eq!(plan.findings, []);
+    }
+
+    #[test]
+    fn nothing_of_a_disabled_default_domain_works_through_admin() {
+        let plan = with_default_domain(false);
+        assert_eq!(plan.ids(Kind::Assignment), ["own", "on-disabled"]);
+        assert_eq!(plan.ids(Kind::ApplicationCredential), ["anns"]);
+        assert_eq!(plan.ids(Kind::Credential), ["anns"]);
+        assert_eq!(plan.findings.iter().filter(|finding| finding.is_refusal).count(), 4);
+    }
+
+    #[test]
+    fn what_train_shares_without_a_policy_gets_one() {
+        // From Ussuri on, `shared` is also true for what is shared only with the project that asks.
+        let pools = json!([
+            {"id": "train", "project_id": "p", "shared": true},
+            {"id": "private", "project_id": "p", "shared": false},
+            {"id": "ussuri", "project_id": "p", "shared": true},
+        ]);
+        let records = [
+            (Kind::SubnetPool, pools),
+            (Kind::AddressScope, json!([{"id": "scope", "project_id": "q", "shared": true}])),
+            (Kind::RbacPolicy, json!([{"id": "own", "object_id": "ussuri", "target_tenant": "admin"}])),
+        ];
+        let plan = completed(&records);
+
+        let keys = ["object_type", "object_id", "project_id", "action", "target_tenant"];
+        let added =
+            plan.of(Kind::RbacPolicy)[1..].iter().map(|policy| keys.map(|key| field(policy, key)).join(" "));
+        assert_eq!(
+            Vec::from_iter(added),
+            ["address_scope scope q access_as_shared *", "subnetpool train p access_as_shared *"]
+        );
+        assert_eq!(plan.ids(Kind::RbacPolicy), completed(&records).ids(Kind::RbacPolicy));
     }
 
     #[test]
