@@ -206,22 +206,40 @@ pub fn listener(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 }
 
 /// True if the security groups of a member's port admit only some clients to it.
-fn chooses_clients(state: &State, member: &Member, balancer_network: &str) -> bool {
+fn chooses_clients(state: &State, member: &Member, pool: &Pool, balancer_network: &str) -> bool {
     let all = &state.network;
     let subnet = member.subnet.as_deref().and_then(|id| all.subnets.get(id));
     let network = subnet.map_or(balancer_network, |subnet| subnet.network.as_str());
     let Some(port) = all.ports.by(PortsBy::Ip(network, member.address)).next() else { return false };
 
+    // A rule has its protocol's name or its number.
+    let transport = if pool.protocol.word() == "UDP" { ["udp", "17"] } else { ["tcp", "6"] };
     let admits_everybody = |rule: &GroupRule| {
         let is_from_anywhere = rule.remote.is_none() && rule.prefix.is_none_or(|net| net.prefix_len() == 0);
-        let has_ports = matches!(rule.protocol.as_deref(), None | Some("tcp" | "udp" | "6" | "17"));
+        let has_transport = rule.protocol.as_deref().is_none_or(|protocol| transport.contains(&protocol));
         let ports = rule.min.unwrap_or(0)..=rule.max.unwrap_or(u16::MAX);
         let is_for_member =
-            rule.is_v6 == member.address.is_ipv6() && has_ports && ports.contains(&member.port);
+            rule.is_v6 == member.address.is_ipv6() && has_transport && ports.contains(&member.port);
         rule.ingress && is_from_anywhere && is_for_member
     };
     let is_open = port.groups.iter().any(|group| all.rules.by(RulesBy::Group(group)).any(admits_everybody));
     port.security && !is_open
+}
+
+/// True if a member's security groups choose its clients at the source. Behind OVN they see each client, and
+/// here they see only the balancer.
+fn loses_its_guard(state: &State, member: &Resource<Member>) -> bool {
+    let Some(balancer) = state.balancer.balancers.get(&member.balancer) else { return false };
+    let Some(pool) = state.balancer.pools.get(&member.parent) else { return false };
+
+    balancer.settings.provider == OVN
+        && chooses_clients(state, &member.settings, &pool.settings, &balancer.settings.network)
+}
+
+/// True for a member that has come and is enabled, although its groups choose its clients at the source.
+pub fn is_member_open_only_here(state: &State, r: Record<'_>) -> bool {
+    let member = state.balancer.members.get(r.str("id"));
+    member.is_some_and(|member| member.is_up && loses_its_guard(state, member))
 }
 
 pub fn member(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
@@ -229,12 +247,9 @@ pub fn member(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let path = format!("pools/{}/members", r.uuid("pool_id")?);
     part::<Member>(import, r, (&path, "member"), FIELDS, Value::Null)?;
 
-    // Behind OVN a member's groups see each client. Here they see only the balancer.
     let state = &mut *import.state;
     let member = need(Member::table(&state.balancer), "new record", r.str("id"))?.clone();
-    let balancer = need(&state.balancer.balancers, "load balancer", &member.balancer)?;
-    let is_ovn = balancer.settings.provider == OVN;
-    if is_ovn && chooses_clients(state, &member.settings, &balancer.settings.network) {
+    if loses_its_guard(state, &member) {
         Member::table_mut(&mut state.balancer).put(Resource { is_up: false, ..member });
         import.note(
             "It comes disabled, because its security groups admit only some clients, and see only the balancer \

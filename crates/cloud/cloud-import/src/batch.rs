@@ -1,6 +1,7 @@
 //! A list of records comes, each whole or not at all. One that has come is never written again.
 
 use crate::record::{Import, Record, Taken, refuse};
+use crate::review::review;
 use crate::{balancer, compute, identity, image, leftovers, network, volume};
 use cloud_api::import::{Batch, DryRun, Finding, Kind, Outcome, Severity};
 use cloud_api::{NoContent, Success};
@@ -68,29 +69,6 @@ fn function(kind: Kind) -> fn(&mut Import<'_>, Record<'_>) -> Result<(), Fault> 
     }
 }
 
-/// The notes about a record that has come before. It is refused if its id now stands for other data.
-fn review(state: &State, kind: Kind, record: Record<'_>, has_changed: bool) -> Result<Vec<String>, Fault> {
-    let mut notes = Vec::new();
-    if has_changed {
-        match kind {
-            Kind::Volume => volume::check_same_image(state, record)?,
-            Kind::Server => compute::check_same_volumes(state, record)?,
-            _ => {}
-        }
-        notes.push("It has changed at the source since it came. Make that change here, too.".to_owned());
-    }
-
-    let is_open_only_here = match kind {
-        Kind::Port => network::ports::is_open_only_here(state, record),
-        Kind::Balancer => balancer::is_open_only_here(state, record),
-        _ => false,
-    };
-    if is_open_only_here {
-        notes.push("It has come before, and lets traffic pass that the source stops. Check that.".to_owned());
-    }
-    Ok(notes)
-}
-
 /// Returns the record's notes, and true if it is new.
 fn bring(ctx: &Ctx<'_>, state: &mut State, kind: Kind, value: &Value) -> Result<(Vec<String>, bool), Fault> {
     let taken = Taken::default();
@@ -99,7 +77,7 @@ fn bring(ctx: &Ctx<'_>, state: &mut State, kind: Kind, value: &Value) -> Result<
 
     let digest = digest(&record.without(VOLATILE));
     if let Some(known) = state.compute.imported.get(&Imported::key_of(kind.as_str(), &id)) {
-        return Ok((review(state, kind, record, known.digest != digest)?, false));
+        return Ok((review(state, kind, record, known, digest)?, false));
     }
 
     let mut next = state.clone();

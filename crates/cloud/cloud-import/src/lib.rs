@@ -2,6 +2,7 @@
 //!
 //! Ring 2. `loligo import` is its client, and `docs/design/import.md` gives the reasons.
 //! - `routes`: the paths below `/import`. `batch`: a list of records, for good or as a dry run.
+//!   `review`: how a record that has come before differs from the source's.
 //! - `record`: reads one in the form of stock's API. `leftovers`: reports the fields that nobody took.
 //! - `identity`, `image`, `network`, `balancer`, `volume`, `compute`: each service's kinds. [`hashes`]:
 //!   the bounds of imported hashes.
@@ -19,6 +20,7 @@ mod image;
 mod leftovers;
 mod network;
 mod record;
+mod review;
 mod routes;
 mod volume;
 

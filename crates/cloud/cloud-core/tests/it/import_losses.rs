@@ -188,6 +188,101 @@ fn a_member_behind_ovn_comes_disabled_if_its_groups_choose_the_clients() {
 }
 
 #[test]
+fn only_a_rule_of_the_pools_protocol_opens_a_member_behind_ovn() {
+    for (pool, rule, is_open) in [
+        ("TCP", "udp", false),
+        ("TCP", "17", false),
+        ("TCP", "6", true),
+        ("UDP", "tcp", false),
+        ("UDP", "udp", true),
+        ("UDP", "any", true),
+    ] {
+        let from_anywhere = json!({
+            "protocol": rule, "port_range_min": null, "port_range_max": null, "remote_ip_prefix": "0.0.0.0/0",
+        });
+        let (scene, _) = import(|kind, record| match kind {
+            "load-balancer" => with(record, &json!({"provider": "ovn"})),
+            "balancer-pool" => with(record, &json!({"protocol": pool})),
+            "security-group-rule" => with(record, &from_anywhere),
+            _ => record,
+        });
+        assert_eq!(scene.state().balancer.members.get(&id(22)).unwrap().is_up, is_open, "{pool}, {rule}");
+    }
+}
+
+/// The kinds that can be disabled.
+const SWITCHED: &str = "domain project user network port trunk router load-balancer balancer-pool listener member \
+    health-monitor l7-policy l7-rule";
+
+fn disabled(kind: &str, record: Value) -> Value {
+    let key = if matches!(kind, "domain" | "project" | "user") { "enabled" } else { "admin_state_up" };
+    with(record, &json!({key: false}))
+}
+
+#[test]
+fn a_second_run_over_the_same_site_has_no_finding() {
+    let (mut scene, _) = import(|_, record| record);
+    for (kind, record) in site() {
+        assert_eq!(send(&mut scene, kind, &record), "");
+    }
+}
+
+#[test]
+fn a_second_run_names_what_is_enabled_only_here() {
+    let (mut scene, _) = import(|_, record| record);
+
+    // The balancer's port is disabled at each source.
+    let switched = SWITCHED.split_whitespace().collect::<BTreeSet<_>>();
+    let records =
+        site().into_iter().filter(|(kind, record)| switched.contains(kind) && record["id"] != id(14));
+    for (kind, record) in records {
+        let said = send(&mut scene, kind, &disabled(kind, record.clone()));
+        assert!(said.contains("It has come before, and"), "{kind} {}: {said}", record["id"]);
+    }
+}
+
+#[test]
+fn a_second_run_expects_that_the_handover_has_disabled_the_source() {
+    let (mut scene, _) = import(|_, record| record);
+    assert_eq!(findings(&mut scene, "hand-over", &json!({"ids": [id(17), id(19)]})), "");
+
+    for kind in ["router", "load-balancer"] {
+        assert_eq!(send(&mut scene, kind, &disabled(kind, record_of(kind))), "");
+    }
+}
+
+#[test]
+fn a_second_run_names_an_enabled_member_whose_groups_choose_the_clients() {
+    let (mut scene, _) = import_with("load-balancer", json!({"provider": "ovn"}));
+    assert_eq!(findings(&mut scene, "hand-over", &json!({"ids": [id(19)]})), "");
+    let path = format!("/load-balancer/v2/lbaas/pools/{}/members/{}", id(20), id(22));
+    let enable = json!({"member": {"admin_state_up": true}});
+    assert_eq!(scene.ask("admin", &format!("PUT {path} {enable}")).status, 200);
+
+    let said = send(&mut scene, "member", &record_of("member"));
+    assert!(said.contains("lets traffic pass that the source stops"), "{said}");
+}
+
+#[test]
+fn a_second_run_names_what_is_disabled_only_here() {
+    const NOTE: &str = "enabled at the source, but disabled here";
+
+    for changed in SWITCHED.split_whitespace() {
+        let (mut scene, _) =
+            import(|kind, record| if kind == changed { disabled(kind, record) } else { record });
+        assert_eq!(send(&mut scene, changed, &disabled(changed, record_of(changed))), "");
+
+        let said = send(&mut scene, changed, &record_of(changed));
+        assert!(said.contains(NOTE), "{changed}: {said}");
+    }
+
+    // The first run has disabled the listener for a rule that the operator has mended since.
+    let (mut scene, _) = import_with("l7-rule", json!({"type": "SSL_DN_FIELD"}));
+    let said = send(&mut scene, "listener", &record_of("listener"));
+    assert!(said.contains(NOTE), "{said}");
+}
+
+#[test]
 fn a_listener_is_disabled_when_one_of_its_policies_or_rules_stays_behind() {
     for (kind, fields) in
         [("l7-rule", json!({"type": "SSL_DN_FIELD"})), ("l7-policy", json!({"action": "NEW"}))]

@@ -5,6 +5,7 @@ use crate::compute::check_server_is_absent;
 use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_network::checks;
 use cloud_state::State;
+use cloud_state::balancer::PORT_OWNER;
 use cloud_state::network::{
     Fixed, Floating, Gateway, INTERFACE, Pair, Port, PortForwarding, PortsBy, Router, Tables, Target, Trunk,
     TrunkRole, Withheld,
@@ -97,14 +98,11 @@ pub fn port(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// True for a server's port that has come, and is enabled or unfiltered although the source's is not.
-pub fn is_open_only_here(state: &State, r: Record<'_>) -> bool {
-    let port = state.network.ports.get(r.str("id"));
-    let Some(port) = port.filter(|port| port.owner.starts_with("compute:")) else { return false };
-
-    let is_enabled = port.up && !r.flag("admin_state_up", true);
-    let is_unfiltered = !port.security && r.flag("port_security_enabled", false);
-    is_enabled || is_unfiltered
+/// True for a port that has come, and is unfiltered although the source's is not. A balancer's port
+/// never is filtered here.
+pub fn is_unfiltered_only_here(state: &State, r: Record<'_>) -> bool {
+    let port = state.network.ports.get(r.str("id")).filter(|port| port.owner != PORT_OWNER);
+    port.is_some_and(|port| !port.security) && r.flag("port_security_enabled", false)
 }
 
 pub fn trunk(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
