@@ -152,6 +152,12 @@ async fn id<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<String>, Errno
     }
 }
 
+/// The image that [`overwrite`] fills beside a disk. A disk has one order at a time, so one name serves, and
+/// a successor finds the draft by it.
+fn draft_name(name: &str) -> String {
+    backup_core::swap::draft_name(name, 0)
+}
+
 /// Makes an image, if there is none of this name. `make` gets the name that it has meanwhile.
 pub async fn build<R: Host>(
     pool: &Pool<R>,
@@ -249,7 +255,7 @@ pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fa
 /// Removes an image, and what [`build`] or [`overwrite`] may have left of it. Its clones stay whole.
 pub async fn remove<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     discard(pool, &format!("{name}{NEW}")).await?;
-    discard(pool, &overwrite::draft_name(name)).await?;
+    discard(pool, &draft_name(name)).await?;
     discard(pool, name).await
 }
 

@@ -5,7 +5,7 @@
 //! this process or of the source. The former image goes to the trash, and from there like a deleted one.
 
 use super::volumes::change;
-use super::{At, CLONE_SNAP, DELETED, Fail, discard, id, remove_snap};
+use super::{At, CLONE_SNAP, DELETED, Fail, discard, draft_name, id, remove_snap};
 use backup::Draft;
 use backup::replace::{self, Former};
 use messages::OsdFlags;
@@ -14,11 +14,6 @@ use rados_core::Pool;
 use rbd_core::{Image, directory};
 use std::time::Duration;
 use types::Errno;
-
-/// A disk has one order at a time, so one name serves, and a successor finds the draft by it.
-pub(super) fn draft_name(name: &str) -> String {
-    backup_core::swap::draft_name(name, 0)
-}
 
 fn trash_label(name: &str) -> String {
     format!("{name}{DELETED}")
