@@ -24,13 +24,16 @@ our_rados setomapval object key old
 our_rados export "$T/export"
 exported=$(sha "$T/export")
 
-say "a killed export leaves the former one"
+say "a killed export or listing leaves the former one"
 our_ceph osd pause 2>/dev/null
-"$LOLIGO" rados -p "$P" export "$T/export" &
-exporter=$!
-wait_until $((20 * PATIENCE)) "the export has begun" test -e "$T/.loligo-partial-$exporter"
-kill -9 "$exporter"
-wait "$exporter" 2>/dev/null || true
+for words in export "ls --output"; do
+  # shellcheck disable=SC2086
+  "$LOLIGO" rados -p "$P" $words "$T/export" &
+  writer=$!
+  wait_until $((20 * PATIENCE)) "$words has begun" test -e "$T/.loligo-partial-$writer"
+  kill -9 "$writer"
+  wait "$writer" 2>/dev/null || true
+done
 our_ceph osd unpause 2>/dev/null
 same "$(sha "$T/export")" "$exported"
 
