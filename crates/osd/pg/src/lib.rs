@@ -34,6 +34,7 @@ pub mod absent;
 mod acks;
 pub mod api;
 mod backend;
+mod backfill_fallback;
 mod budget;
 mod engine;
 mod erasure;

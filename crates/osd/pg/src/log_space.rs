@@ -14,6 +14,7 @@
 
 use crate::api::PgCtx;
 use crate::log::PgLog;
+use crate::missing::Missing;
 use crate::persist::{BATCH_ENTRIES, MetaDelta};
 use crate::pg::Pg;
 use types::EVersion;
@@ -24,6 +25,8 @@ const ENTRY_BYTES: u64 = 2048;
 const DUP_BYTES: u64 = 512;
 /// The same for a dup with a key of its own, as peering stores it.
 const SINGLE_DUP_BYTES: u64 = 1024;
+/// The same for a missing object.
+const MISSING_BYTES: u64 = 1024;
 const ENTRIES_MIN: usize = 4;
 const REQUESTS_MIN: usize = 32;
 
@@ -103,6 +106,20 @@ impl Pg {
     /// True when there is space for so many more entries, and for dups that peering stores.
     pub(crate) fn has_space_for_log(&self, ctx: &PgCtx<'_>, entries: usize, dups: usize) -> bool {
         entries as u64 * ENTRY_BYTES + dups as u64 * SINGLE_DUP_BYTES <= self.peering_allowance(ctx)
+    }
+
+    /// True when there is space for the objects that peering has added to the `stored` missing set. The
+    /// alternative is a backfill, so beyond its share a PG may take all but half of the reserve.
+    pub(crate) fn has_space_for_missing(&self, ctx: &PgCtx<'_>, stored: &Missing) -> bool {
+        let added = self.missing.len().saturating_sub(stored.len());
+        added == 0 || self.has_space_for_missing_objects(ctx, added)
+    }
+
+    /// True when there is space for the records of so many more missing objects.
+    pub(crate) fn has_space_for_missing_objects(&self, ctx: &PgCtx<'_>, count: usize) -> bool {
+        let fs = ctx.store.statfs();
+        let above_half_reserve = ctx.rooms.spare(&fs).saturating_sub(fs.reserve / 2);
+        count as u64 * MISSING_BYTES <= above_half_reserve.max(self.peering_allowance(ctx))
     }
 
     /// Peering has made the log out of `stored` and another copy's. This adds the difference to `meta`. If

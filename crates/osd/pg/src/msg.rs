@@ -177,6 +177,10 @@ record! {
         /// For so long it promises to wait for the sender.
         lease_ms: u32,
     }
+    since 2 {
+        /// It has changed nothing, since the list of its missing objects would not fit. From level 4 on.
+        lacks_space: bool = false,
+    }
 }
 record! {
     /// See [`PgMsg::Share`].

@@ -9,6 +9,7 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::backend::Backend;
+use crate::backfill_fallback::{DIVERGENT_TAIL, NO_SPACE_FOR_MISSING};
 use crate::fullness::Fullness;
 use crate::info::{PgCounters, PgInfo};
 use crate::lease::Rests;
@@ -186,7 +187,7 @@ impl Pg {
 
     /// Chooses the OSDs that should act and those to backfill, given the authoritative copy
     /// (`calc_replicated_acting`).
-    fn choose_acting(&self, auth: Member, only_members: bool) -> (Vec<Member>, BTreeSet<Member>) {
+    pub(crate) fn choose_acting(&self, auth: Member, only_members: bool) -> (Vec<Member>, BTreeSet<Member>) {
         let info_of = |o: Member| self.info_of(o);
         let auth_info = info_of(auth).expect("the authoritative copy was heard");
         if self.backend.striping().is_some() {
@@ -268,7 +269,7 @@ impl Pg {
         }
     }
 
-    fn get_log(&mut self, ctx: &mut PgCtx<'_>) {
+    pub(crate) fn get_log(&mut self, ctx: &mut PgCtx<'_>) {
         self.disown_old_copies(ctx);
         let mut infos: BTreeMap<Member, &PgInfo> =
             self.primary.peer_info.iter().filter(|(_, i)| !i.dne()).map(|(o, i)| (*o, i)).collect();
@@ -277,10 +278,11 @@ impl Pg {
         if planted!(self.cfg, NewestLogWins) {
             best = infos.iter().max_by_key(|(_, i)| i.last_update).map(|(o, i)| (*o, *i));
         }
-        let Some((auth, _)) = best else {
+        let Some((auth, auth_head)) = best.map(|(auth, info)| (auth, info.last_update)) else {
             self.state = PgState::Incomplete;
             return;
         };
+        self.disown_divergent_tails(auth_head);
         let (want, backfill) = self.choose_acting(auth, false);
         if want.len() < self.backend.copies_to_read() {
             self.state = PgState::Incomplete;
@@ -358,8 +360,10 @@ impl Pg {
         let last_backfill = self.info.last_backfill.clone();
         let Some(m) = merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, l.since, &l.entries)
         else {
-            // choose_acting made sure that the logs meet; a peer that then answers otherwise is not to be
-            // trusted.
+            if !l.info.dne() && !l.info.is_incomplete() && self.log.tail() > l.since {
+                return self.backfill_primary(ctx, from, DIVERGENT_TAIL);
+            }
+            // Otherwise choose_acting made sure that the logs meet, and this peer is not to be trusted.
             ctx.out.push(PgEffect::ClusterLog {
                 error: true,
                 text: format!("pg {}: log of osd.{from} does not meet ours", self.pgid),
@@ -367,6 +371,12 @@ impl Pg {
             self.state = PgState::Incomplete;
             return;
         };
+        if !self.has_space_for_missing(ctx, &old_missing) {
+            self.log = old_log;
+            self.missing = old_missing;
+            return self.backfill_primary(ctx, from, NO_SPACE_FOR_MISSING);
+        }
+
         let wants_older = self.oldest_needed_by_members() < self.log.tail()
             || self.has_space_for_log(ctx, l.entries.len(), l.dups.len());
         if l.since < self.log.tail() && wants_older {
@@ -552,7 +562,7 @@ impl Pg {
         self.queue(ctx, Transaction::new(), MetaDelta::default(), vec![OnCommit::Activated]);
     }
 
-    fn activate_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member, rests: Rests) {
+    pub(crate) fn activate_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member, rests: Rests) {
         let Some(pi) = self.primary.peer_info.get(&peer).cloned() else {
             panic!("osd.{peer} is a member of pg {} and was never heard", self.pgid)
         };
@@ -585,10 +595,14 @@ impl Pg {
     }
 
     pub(crate) fn on_activate_ack(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: ActivateAck) {
-        if a.activated == self.primary.activation_epoch {
-            self.activation_acked(ctx, from.osd, a.lease_ms);
-            self.activated(ctx, from);
+        if a.activated != self.primary.activation_epoch {
+            return;
         }
+        if a.lacks_space {
+            return self.backfill_member(ctx, from);
+        }
+        self.activation_acked(ctx, from.osd, a.lease_ms);
+        self.activated(ctx, from);
     }
     pub(crate) fn activated(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
         if self.state != PgState::Activating || !self.primary.waiting_activation.remove(&peer) {
@@ -596,6 +610,10 @@ impl Pg {
         }
         if !self.primary.waiting_activation.is_empty() {
             return;
+        }
+        if self.acting().any(|member| self.primary.backfill_targets.contains(&member)) {
+            // A member that lacked space has stored that it is incomplete. It must leave the acting set.
+            return self.get_log(ctx);
         }
         // All members have it durably: from now on this interval is the one whose log counts.
         self.state = PgState::Active;

@@ -11,7 +11,7 @@ use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
 use levels::StorageLevel;
 use objstore::Transaction;
-use types::{EVersion, HObject};
+use types::{EVersion, Epoch, HObject};
 
 /// The whole info is stored with one change in so many, for facts that have no transaction of their own.
 const INFO_EVERY: u64 = 256;
@@ -46,6 +46,11 @@ impl Pg {
             if let Some(m) =
                 merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, a.since, &a.entries)
             {
+                if ctx.level() >= StorageLevel::V4 && !self.has_space_for_missing(ctx, &old_missing) {
+                    self.log = old_log;
+                    self.missing = old_missing;
+                    return self.refuse_activation(ctx, from, a.info.last_epoch_started);
+                }
                 met = true;
                 for oid in &m.remove {
                     self.remove_object(ctx, oid, &mut txn);
@@ -99,6 +104,12 @@ impl Pg {
         let activated = a.info.last_epoch_started;
         let ack = ActivateAck { activated, info: self.info.clone(), ..ActivateAck::default() };
         self.queue(ctx, txn, meta, vec![OnCommit::Send(from, Box::new(PgMsg::ActivateAck(ack)))]);
+    }
+
+    /// The primary answers with an activation that makes this copy a backfill target.
+    fn refuse_activation(&mut self, ctx: &mut PgCtx<'_>, primary: Member, activated: Epoch) {
+        let refusal = ActivateAck { activated, info: self.info.clone(), lease_ms: 0, lacks_space: true };
+        self.send(ctx, primary, PgMsg::ActivateAck(refusal));
     }
 
     pub(crate) fn on_share(&mut self, ctx: &mut PgCtx<'_>, s: Share) {

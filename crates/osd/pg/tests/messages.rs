@@ -50,7 +50,7 @@ fn all() -> Vec<PgMsg> {
             reset: true,
             ..Activate::default()
         }),
-        PgMsg::ActivateAck(ActivateAck { activated: Epoch(3), info, lease_ms: 16_000 }),
+        PgMsg::ActivateAck(ActivateAck { activated: Epoch(3), info, lease_ms: 16_000, lacks_space: false }),
         PgMsg::Share(Share {
             history: history.clone(),
             clean: true,

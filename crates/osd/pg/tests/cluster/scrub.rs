@@ -28,7 +28,7 @@ struct Node {
     tokens: u64,
 }
 
-/// OSD 0 leads.
+/// OSD 0 leads at first.
 struct Cluster {
     nodes: [Node; 3],
     reservations: [Reservations; 3],
@@ -37,6 +37,8 @@ struct Cluster {
     net: VecDeque<(usize, PgEvent)>,
     log: Vec<String>,
     replies: Vec<ClientReply>,
+    /// The `pg_temp` that a primary has asked for.
+    wanted_temp: Option<Vec<OsdId>>,
     tid: u64,
     /// Who sends the next request, and with which snapshots.
     client: u64,
@@ -78,6 +80,7 @@ impl Cluster {
             net,
             log: Vec::new(),
             replies: Vec::new(),
+            wanted_temp: None,
             tid: 0,
             client: 1,
             snapc: Default::default(),
@@ -129,12 +132,16 @@ impl Cluster {
                             self.log.push(text)
                         }
                         PgEffect::ReplyClient(reply) => self.replies.push(reply),
+                        PgEffect::RequestPgTemp { osds, .. } => self.wanted_temp = Some(osds),
                         PgEffect::StoreFailed(why) => panic!("{why}"),
                         _ => {}
                     }
                     continue;
                 }
             };
+            if !self.map.osds[n].up {
+                continue;
+            }
             let message =
                 || PgEvent::Message { from: Member::replica(OsdId(n as i32)), epoch, msg: msg.clone() };
             self.net.extend(peers.iter().map(|peer| (peer.osd.0 as usize, message())));
@@ -171,14 +178,35 @@ impl Cluster {
         while self.step() {}
     }
     fn new_interval(&mut self, primary: usize) {
-        self.map.epoch = self.map.epoch.next();
         self.map.crush.swap(0, primary);
         self.map.min_size = 3 - self.map.min_size;
+        self.publish_map();
+        self.settle();
+    }
+    fn publish_map(&mut self) {
+        self.map.epoch = self.map.epoch.next();
         for n in 0..3 {
             self.event(n, PgEvent::AdvMap(Arc::new(self.map.clone())));
             self.event(n, PgEvent::ActMap);
         }
-        self.settle();
+    }
+    /// Publishes the map, and grants each request for a `pg_temp` until none comes.
+    fn peer(&mut self) {
+        for _ in 0..10 {
+            self.publish_map();
+            self.settle();
+            let Some(osds) = self.wanted_temp.take() else { return };
+            self.map.temp = osds;
+        }
+        panic!("the acting set does not settle: {:?}", self.log);
+    }
+    /// The OSD loses its memory, and loads its PG.
+    fn restart(&mut self, osd: usize) {
+        let loaded = Pg::load(init(osd), Arc::new(self.map.clone()), &self.nodes[osd].store).unwrap();
+        self.nodes[osd].pg = Some(loaded);
+    }
+    fn primary(&self) -> usize {
+        self.map.placement(PGID.pg).acting_primary.unwrap().0 as usize
     }
     fn ask(&mut self, oid: HObject, flags: u32, op: OsdOp) {
         self.tid += 1;
@@ -196,7 +224,7 @@ impl Cluster {
             retry_attempt: 0,
             ops: vec![op],
         };
-        self.event(0, PgEvent::ClientOp(Arc::new(op)));
+        self.event(self.primary(), PgEvent::ClientOp(Arc::new(op)));
     }
 
     fn start(&mut self, request: Option<ScrubKind>) {

@@ -129,7 +129,7 @@ impl ObjectStore for CrashStore {
         missed.is_empty()
     }
     fn level(&self) -> StorageLevel {
-        if self.old_format { StorageLevel::V1 } else { StorageLevel::V3 }
+        if self.old_format { StorageLevel::V1 } else { StorageLevel::V4 }
     }
     fn collections(&self) -> Vec<CollId> {
         self.live.collections()

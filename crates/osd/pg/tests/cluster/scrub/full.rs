@@ -111,3 +111,104 @@ fn writes_in_flight_do_not_push_answered_requests_out_of_a_full_osds_log() {
     c.ask(object(OBJECTS + 100), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
     assert!(c.pg(0).log().answer_of(&first).is_some());
 }
+
+impl Cluster {
+    fn write(&mut self, objects: std::ops::Range<u32>, data: &Bytes) {
+        for n in objects {
+            self.ask(object(n), op_flags::WRITE, OsdOp::write_full(data.clone()));
+        }
+    }
+
+    /// Leaves the full OSD 1 down, with a log whose tail is divergent. OSD 2 has served without it.
+    fn with_divergent_tail() -> Cluster {
+        let mut c = Cluster::new();
+        for _ in 0..10 {
+            c.write(0..10, &Bytes::from_static(b"never acknowledged"));
+        }
+        c.net.clear();
+        c.settle();
+
+        // Of the two replicas, only the full one is activated with these writes.
+        c.nodes[1].store.space = Some(FULL);
+        c.map.min_size = 1;
+        c.publish_map();
+        let activates_osd_2 = |(to, event): &(usize, PgEvent)| {
+            *to == 2 && matches!(event, PgEvent::Message { msg: PgMsg::Activate(_), .. })
+        };
+        while c.step() {
+            c.net.retain(|message| !activates_osd_2(message));
+        }
+        assert!(c.pg(1).log().tail() > c.pg(2).log().head());
+
+        c.map.osds[0].up = false;
+        c.map.osds[1].up = false;
+        c.peer();
+        c.write(OBJECTS..OBJECTS + 1, &contents());
+        c.settle();
+        c
+    }
+
+    /// OSD `full` returns, and lacks 200 objects. Their list does not fit into its reserve.
+    fn with_long_missing_list(full: usize) -> Cluster {
+        let mut c = Cluster::new();
+        c.map.osds[full].up = false;
+        c.peer();
+        c.write(OBJECTS..OBJECTS + 200, &contents());
+        c.settle();
+
+        c.nodes[full].store.space = Some(FULL);
+        c.map.osds[full].up = true;
+        c.peer();
+        c
+    }
+}
+
+#[test]
+fn an_osd_that_has_trimmed_divergent_entries_is_backfilled() {
+    for crush in [[1, 2, 0], [2, 1, 0]] {
+        let mut c = Cluster::with_divergent_tail();
+        c.nodes[1].store.space = None;
+        c.map.crush = crush.map(OsdId).to_vec();
+        c.map.osds[1].up = true;
+        c.peer();
+        assert_eq!(c.state(c.primary()), "active+undersized+degraded", "{crush:?}");
+
+        c.map.osds[0].up = true;
+        c.peer();
+        assert_eq!(c.state(c.primary()), "active+clean", "{crush:?}");
+        assert!((0..=OBJECTS).all(|n| c.is_whole(n)), "{crush:?}");
+    }
+}
+
+#[test]
+fn a_replica_that_has_trimmed_divergent_entries_does_not_make_the_acting_set_flap() {
+    let mut c = Cluster::with_divergent_tail();
+    c.map.crush = [2, 1, 0].map(OsdId).to_vec();
+    c.map.osds[1].up = true;
+    c.peer();
+
+    assert_eq!(c.pg(2).state(), PgState::Active);
+    assert!(c.pg(1).info().is_incomplete());
+}
+
+#[test]
+fn a_full_osd_is_backfilled_if_its_missing_list_does_not_fit() {
+    for full in [0, 2] {
+        let mut c = Cluster::with_long_missing_list(full);
+        let stored = Pg::load(init(full), Arc::new(c.map.clone()), &c.nodes[full].store).unwrap();
+        assert_eq!(stored.missing().len(), 0, "osd.{full}");
+        assert!(stored.info().is_incomplete(), "osd.{full}");
+
+        c.replies.clear();
+        c.ask(object(0), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+        c.settle();
+        assert_eq!(c.replies.len(), 1, "the PG serves without osd.{full}");
+
+        c.nodes[full].store.space = None;
+        c.clock += DAY;
+        c.event(c.primary(), PgEvent::Tick);
+        c.peer();
+        assert_eq!(c.state(0), "active+clean", "osd.{full}");
+        assert!((1..OBJECTS + 200).all(|n| c.is_whole(n)), "osd.{full}");
+    }
+}
