@@ -3,7 +3,8 @@
 //!
 //! Invariant: the keys always say the same as the memory, as of the same transaction. The keys are `_info`,
 //! `_past`, `d<version><reqid>` (a dup), `l<version>` (a log entry) and `m<object>` (a missing object).
-//! Versions are big-endian, so that they sort.
+//! Versions are big-endian, so that they sort. Only `m` can be ahead: it also names the objects that a scrub
+//! has missed here, which the memory counts as missing from the next interval on.
 //!
 //! From format level 2 on, a usual write sets one key, and nothing removes that key by itself:
 //! - An entry may carry the [`Progress`] of the info. `_info` then lags, and [`load_info`] catches up.

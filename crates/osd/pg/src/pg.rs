@@ -208,6 +208,8 @@ impl Pg {
         if pg.log.head() != pg.info.last_update {
             return Err(PgError::BadMeta(pg.pgid));
         }
+        // The stored info does not count the objects that a scrub has left for the next interval.
+        pg.complete_to();
         if !same_map {
             pg.new_interval(map.as_ref(), map.placement(pg.pgid.pg), stored.epoch, true);
         }

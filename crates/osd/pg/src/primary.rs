@@ -362,6 +362,7 @@ impl Pg {
         self.undo.queued(undoable);
         self.primary.next_seq = seq;
         self.scrub_note_change(&o.entries[0].oid, &o.delta);
+        self.forget_deferred_missing(&o.entries);
         o.entries.iter().for_each(|e| self.log.push(e.clone()));
         let trim_to = self.trim_target(ctx);
         if trim_to > self.log.tail() {

@@ -162,6 +162,7 @@ impl Pg {
         self.info.counters = r.counters;
         self.complete_to();
         self.store_entries(ctx, &r.entries, was_complete, &mut meta);
+        self.forget_deferred_missing(&r.entries);
         r.entries.into_iter().for_each(|e| self.log.push(e));
         let trim_to = r.trim_to.max(self.trim_point_for_space(ctx, self.stable_to));
         self.trim_log(ctx, trim_to, &mut meta);
@@ -179,6 +180,7 @@ impl Pg {
         was_complete: bool,
         meta: &mut MetaDelta,
     ) {
+        self.unstore_deferred_missing(entries, meta);
         let implies_info = ctx.level() >= StorageLevel::V2
             && was_complete
             && self.missing.is_empty()

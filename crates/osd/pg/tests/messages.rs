@@ -68,7 +68,7 @@ fn all() -> Vec<PgMsg> {
             objects: vec![ScrubObject { oid: oid("x"), size: 5, data_digest: Some(7), ..Default::default() }],
             failed: false,
         }),
-        PgMsg::ScrubDamaged(ScrubDamaged { oid: oid("x"), need: EVersion::new(4, 3) }),
+        PgMsg::ScrubDamaged(ScrubDamaged { oid: oid("x"), need: EVersion::new(4, 3), is_deferred: false }),
         PgMsg::ScrubShare(ScrubShare {
             record: ScrubRecord { serial: EVersion::new(4, 1), deep_errors: 2, ..Default::default() },
             repaired: 1,
@@ -217,4 +217,25 @@ fn the_messages_of_each_level_have_their_saved_bytes() {
         }
         assert_eq!(text, std::fs::read_to_string(&path).unwrap(), "{path}");
     }
+}
+
+#[test]
+fn the_fields_of_level_4_have_their_saved_bytes() {
+    let refusal = ActivateAck { activated: Epoch(3), lacks_space: true, ..ActivateAck::default() };
+    let deferred = ScrubDamaged { oid: oid("x"), need: EVersion::new(4, 3), is_deferred: true };
+
+    let mut text = String::new();
+    for body in [PgMsg::ActivateAck(refusal), PgMsg::ScrubDamaged(deferred)] {
+        let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
+        let wire = m.at_level(StorageLevel::V4);
+        assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
+        let hex: String = wire.front.iter().map(|b| format!("{b:02x}")).collect();
+        text += &format!("{} {hex}\n", m.body.name());
+    }
+
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/saved/fields-level-4.txt");
+    if std::env::var_os("LOLIGO_RECORD").is_some() && !std::fs::exists(path).unwrap() {
+        std::fs::write(path, &text).unwrap();
+    }
+    assert_eq!(text, std::fs::read_to_string(path).unwrap());
 }

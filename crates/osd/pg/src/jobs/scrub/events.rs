@@ -91,6 +91,8 @@ impl Pg {
     }
 
     pub(crate) fn reset_scrub(&mut self, ctx: &mut PgCtx<'_>) {
+        self.apply_deferred_missing();
+
         let (interval, is_primary, whoami) = (self.interval(), self.is_primary(), self.whoami);
         let scrub = &mut self.scrub;
         let (run, member) = (scrub.run.take(), scrub.member.take());
@@ -171,6 +173,9 @@ impl Pg {
             PgMsg::ScrubShare(share) if leads || follows => self.on_scrub_share(ctx, from, share),
             PgMsg::ScrubGrant(grant) if leads => self.on_scrub_grant(ctx, from, &grant),
             PgMsg::ScrubMap(map) if leads => self.on_scrub_map(from, map),
+            PgMsg::ScrubDamaged(damaged) if follows && damaged.is_deferred => {
+                self.defer_missing(ctx, &damaged.oid, damaged.need);
+            }
             PgMsg::ScrubDamaged(damaged) if follows => self.store_missing(ctx, &damaged.oid, damaged.need),
             PgMsg::ScrubReserve(reserve) if follows => {
                 // Waiting for a recovery's end would keep the slots of the other members for as long.

@@ -154,6 +154,10 @@ record! {
         /// The version of the good copies.
         need: EVersion,
     }
+    since 2 {
+        /// It counts as missing only from the next interval on. From level 4 on.
+        is_deferred: bool = false,
+    }
 }
 record! {
     /// The sender's record. A member that has a newer one answers with that.

@@ -5,11 +5,13 @@ use super::messages::ScrubDamaged;
 use super::tally::Repair;
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
+use crate::log::LogEntry;
 use crate::map::Member;
 use crate::missing::MissingItem;
 use crate::msg::PgMsg;
 use crate::persist::MetaDelta;
 use crate::pg::Pg;
+use levels::StorageLevel;
 use objstore::Transaction;
 use types::{EVersion, HObject};
 
@@ -39,14 +41,73 @@ impl Pg {
     }
 
     /// Remembers which objects of a family clients must not be answered about.
-    pub(super) fn note_gaps(&mut self, family: &[Verdict<'_>]) {
+    pub(super) fn note_gaps(&mut self, ctx: &mut PgCtx<'_>, family: &[Verdict<'_>]) {
         let gap_of = |verdict: &Verdict<'_>| {
             let (need, bad) = verdict.damage.as_ref()?.gap.clone()?;
             Some(Repair { oid: verdict.oid.owned(), need, bad })
         };
         let gaps: Vec<Repair> = family.iter().filter_map(gap_of).collect();
+        if ctx.level() >= StorageLevel::V4 {
+            gaps.iter().for_each(|gap| self.store_gap(ctx, gap));
+        }
         if let Some(first) = gaps.first() {
             self.scrub.gaps.insert(first.oid.head(), gaps);
+        }
+    }
+
+    /// The next primary may be any member, so each copy that lacks the object stores that itself.
+    fn store_gap(&mut self, ctx: &mut PgCtx<'_>, gap: &Repair) {
+        for copy in &gap.bad {
+            if *copy == self.whoami {
+                self.defer_missing(ctx, &gap.oid, gap.need);
+            } else {
+                let damaged = ScrubDamaged { oid: gap.oid.clone(), need: gap.need, is_deferred: true };
+                self.send(ctx, *copy, PgMsg::ScrubDamaged(damaged));
+            }
+        }
+    }
+
+    /// Our copy counts as missing after the next peering or restart. Until then the PG stays clean, so that
+    /// it can be scrubbed and repaired.
+    pub(super) fn defer_missing(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
+        if self.missing.contains(oid) {
+            return;
+        }
+        let item = MissingItem { need, have: EVersion::ZERO };
+        // A store without space for the record forgets the finding at a restart. The next scrub renews it.
+        if self.has_space_for_missing_objects(ctx, self.scrub.deferred_missing.len() + 1) {
+            let mut meta = MetaDelta::default();
+            meta.missing_set(oid, &item);
+            self.queue(ctx, Transaction::new(), meta, Vec::new());
+        }
+        self.scrub.deferred_missing.set(oid.owned(), item);
+    }
+
+    /// The interval ends, and with it the primary's memory of the gaps.
+    pub(super) fn apply_deferred_missing(&mut self) {
+        let deferred = std::mem::take(&mut self.scrub.deferred_missing);
+        if deferred.is_empty() {
+            return;
+        }
+        for (oid, item) in deferred.iter() {
+            self.missing.set(oid.clone(), item.clone());
+        }
+        self.complete_to();
+    }
+
+    /// Adds to `meta` that a change supersedes what a scrub has found of its objects.
+    pub(crate) fn unstore_deferred_missing(&self, entries: &[LogEntry], meta: &mut MetaDelta) {
+        for entry in entries.iter().filter(|entry| entry.changes_object()) {
+            if self.scrub.deferred_missing.contains(&entry.oid) {
+                meta.missing_gone(&entry.oid);
+            }
+        }
+    }
+
+    /// The same for the memory, once the store has taken the change.
+    pub(crate) fn forget_deferred_missing(&mut self, entries: &[LogEntry]) {
+        for entry in entries.iter().filter(|entry| entry.changes_object()) {
+            self.scrub.deferred_missing.remove(&entry.oid);
         }
     }
 
@@ -71,7 +132,8 @@ impl Pg {
             self.store_missing(ctx, oid, need);
         } else if !planted!(self.cfg, RepairSkipsMembers) {
             // The member stores it: in a later interval, too, nobody reads or copies from there.
-            self.send(ctx, copy, PgMsg::ScrubDamaged(ScrubDamaged { oid: oid.clone(), need }));
+            let damaged = ScrubDamaged { oid: oid.clone(), need, is_deferred: false };
+            self.send(ctx, copy, PgMsg::ScrubDamaged(damaged));
             let item = MissingItem { need, have: EVersion::ZERO };
             self.primary.peer_missing.entry(copy).or_default().set(oid.clone(), item);
         }
@@ -84,6 +146,7 @@ impl Pg {
     pub(crate) fn store_missing_item(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, item: MissingItem) {
         let mut meta = MetaDelta::default();
         meta.missing_set(oid, &item);
+        self.scrub.deferred_missing.remove(oid);
         self.missing.set(oid.clone(), item);
         self.complete_to();
         self.queue(ctx, Transaction::new(), meta, Vec::new());

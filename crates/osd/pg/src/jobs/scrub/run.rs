@@ -256,7 +256,7 @@ impl Pg {
             objects.iter().map(|(oid, all)| compare::judge(oid, all, self.whoami, &self.backend)).collect();
         let mut repairs = Vec::new();
         for family in verdicts.chunk_by(|a, b| a.oid.head() == b.oid.head()) {
-            self.note_gaps(family);
+            self.note_gaps(ctx, family);
             repairs.extend(run.tally.add_family(ctx, family));
         }
 

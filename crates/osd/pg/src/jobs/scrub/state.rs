@@ -5,6 +5,7 @@ use super::scan::Scanner;
 use super::schedule::ScrubKind;
 use super::tally::{Repair, Tally};
 use crate::map::Member;
+use crate::missing::Missing;
 use crate::persist::{PgError, meta_object};
 use crate::status::state;
 use bytes::Bytes;
@@ -36,6 +37,9 @@ pub(crate) struct Scrub {
     pub(super) damaged: BTreeSet<(HObject, Member)>,
     /// By head: objects that a scrub found absent or stale here, or at too many members, and left so.
     pub(super) gaps: BTreeMap<HObject, Vec<Repair>>,
+    /// Those of the primary's `gaps` that this copy lacks. The store has them among the missing objects
+    /// already, and the memory follows when the interval ends.
+    pub(super) deferred_missing: Missing,
 }
 
 /// A member's part in a scrub.

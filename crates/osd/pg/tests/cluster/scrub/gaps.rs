@@ -137,3 +137,46 @@ fn an_expiring_watch_does_not_give_a_stale_head_the_newest_version() {
         assert_eq!(node.store.read(COLL, &object(5), 0, 3), Ok(Bytes::from_static(b"end")));
     }
 }
+
+#[test]
+fn a_scrubs_findings_outlive_peering_and_restarts() {
+    for restarts in [false, true] {
+        for next_primary in [0, 1] {
+            let mut c = Cluster::new();
+            c.tamper(0, remove(object(5)));
+            c.tamper(1, remove(object(5)));
+            assert_eq!(c.scrub(Some(ScrubKind::Shallow)), "1.0 scrub 2 errors");
+
+            // Such a write stores no info of its own.
+            c.ask(object(6), op_flags::WRITE, OsdOp::write_full(contents()));
+            c.settle();
+            if restarts {
+                (0..3).for_each(|osd| c.restart(osd));
+            }
+            c.new_interval(next_primary);
+
+            assert_eq!(c.read(object(5)), Some(Ok(contents())), "restarts {restarts}, osd.{next_primary}");
+            assert!(c.is_whole(5));
+        }
+    }
+}
+
+#[test]
+fn a_finding_ends_with_its_object() {
+    for restarts in [false, true] {
+        let mut c = Cluster::new();
+        c.tamper(0, remove(object(5)));
+        c.tamper(1, remove(object(5)));
+        c.scrub(Some(ScrubKind::Shallow));
+        c.ask(object(5), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+        c.settle();
+
+        if restarts {
+            (0..3).for_each(|osd| c.restart(osd));
+        }
+        c.new_interval(0);
+
+        assert!((0..3).all(|osd| c.pg(osd).missing().is_empty()));
+        assert_eq!(c.read(object(5)), Some(Err(Errno::ENOENT.negated())));
+    }
+}
