@@ -26,6 +26,7 @@ mod maps;
 pub mod mapstore;
 mod pacing;
 mod peers;
+mod pg_create;
 mod pgs;
 mod reports;
 mod resize;

@@ -109,6 +109,7 @@ impl OsdCore {
                     let waiting = self.creates_waiting.get_or_insert_default();
                     waiting.epoch = waiting.epoch.max(m.epoch);
                     waiting.pgs.extend(m.pgs);
+                    waiting.pg_extra.extend(m.pg_extra);
                 } else {
                     self.on_pg_create(m, store);
                 }

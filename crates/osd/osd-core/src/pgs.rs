@@ -5,7 +5,7 @@ use crate::event::{LogLevel, Net, OsdEffect};
 use crate::superblock::LoadError;
 use crate::view::MapView;
 use levels::{Level, StorageLevel};
-use messages::{MOsdOpReply, MOsdPgCreate2, MWatchNotify, Message, OpReply};
+use messages::{MOsdOpReply, MWatchNotify, Message, OpReply};
 use objstore::{CommitToken, ObjectStore};
 use pg::{
     ClientReply, ClusterMap, Member, Pg, PgAck, PgAcks, PgCtx, PgEffect, PgEvent, PgHistory, PgInit,
@@ -239,50 +239,6 @@ impl OsdCore {
         let features = self.session_features(op.session);
         let msg = Message::new(&m, features).with_tid(op.tid);
         self.send(op.session, msg);
-    }
-
-    /// The monitors want PGs created that this OSD leads.
-    pub(crate) fn on_pg_create(&mut self, msg: MOsdPgCreate2, store: &mut dyn ObjectStore) {
-        for (pgid, (created, _stamp)) in msg.pgs {
-            let pgid = self.shard_for(pgid.pg);
-            if let Some(slot) = self.pgs.get(&pgid) {
-                if slot.pg.info().history.epoch_created < created {
-                    let text = format!(
-                        "pg {pgid} is not created anew, since osd.{} has a copy: if that is of no use, remove \
-                         it with objectstore-tool",
-                        self.cfg.whoami
-                    );
-                    self.cluster_log(LogLevel::Warn, text);
-                }
-                // The monitor has not heard: say it again.
-                self.send_mon(&messages::MOsdPgCreated { pgid: pgid.pg, ..Default::default() });
-                continue;
-            }
-            let history = PgHistory {
-                epoch_created: created,
-                last_epoch_started: created,
-                last_interval_started: created,
-                last_epoch_clean: created,
-                last_interval_clean: created,
-                same_interval_since: created,
-                same_up_since: created,
-                same_primary_since: self.primary_since(pgid, created, store),
-            };
-            let from = created.max(self.sb.oldest_map);
-            let placement = MapView(self.map.clone()).placement(pgid.pg);
-            if placement.acting_primary == Some(self.cfg.whoami) && from <= self.map.epoch {
-                self.create_pg(pgid, history, Vec::new(), from, store);
-            }
-        }
-    }
-
-    /// Since when the PG has had its primary of epoch `created`. That is earlier for `force-create-pg`, and
-    /// clients do not repeat what they have sent since.
-    fn primary_since(&mut self, pgid: SpgId, created: Epoch, store: &dyn ObjectStore) -> Epoch {
-        let mut primary_in = |epoch| self.maps.get(store, epoch).ok()??.acting_primary(pgid.pg);
-        let Some(primary) = primary_in(created) else { return created };
-        let same = (1..created.0).rev().map(Epoch).take_while(|epoch| primary_in(*epoch) == Some(primary));
-        same.last().unwrap_or(created)
     }
 
     /// Creates a PG as of the map of `from` and brings it to the current one, unless it was split or merged

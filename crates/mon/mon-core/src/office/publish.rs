@@ -123,7 +123,11 @@ impl MonCore {
                 "config" => config(v, s, true).into_iter().collect(),
                 "mgrmap" => mgrmap(v, s).into_iter().collect(),
                 "osdmap" => maps.subscribed(v, s),
-                "osd_pg_creates" => osd::publish::creates(v, s).into_iter().collect(),
+                "osd_pg_creates" => {
+                    // An OSD subscribes again when an order is older than all its maps.
+                    s.creates_sent.clear();
+                    osd::publish::creates(v, s).into_iter().collect()
+                }
                 "servicemap" => servicemap(v, s).into_iter().collect(),
                 w if w.starts_with("log-") => newest_line(v, s).into_iter().collect(),
                 w if w.starts_with("kv:") => subs::all(v, s, w, keys).into_iter().collect(),

@@ -75,3 +75,15 @@ fn a_lost_pg_is_ordered_again_when_the_operator_is_sure() {
         orders.iter().flat_map(|m| &m.pgs).map(|(spg, (epoch, _))| (spg.pg, *epoch)).collect();
     assert_eq!(ordered, [(pg, w.core.osdmap().epoch)], "its history begins now");
 }
+
+#[test]
+fn an_osd_that_subscribes_anew_gets_its_orders_again() {
+    let mut w = World::new(0);
+    let sessions: Vec<SessionId> = (0..3).map(|o| w.boot(o)).collect();
+    ok(&mut w, r#"{"prefix":"osd pool create","pool":"p","pg_num":8}"#);
+    let first = told(&mut w, sessions[0]);
+    assert!(!first.is_empty());
+
+    w.subscribe(sessions[0], "osd_pg_creates", 0);
+    assert_eq!(told(&mut w, sessions[0]), first);
+}
