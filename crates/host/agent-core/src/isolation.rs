@@ -33,6 +33,8 @@ pub struct Isolation {
     contact: Contact,
     last_probe: Duration,
     is_cut_off: bool,
+    /// The host that is cut off has taken its closed state, whole.
+    is_closed: bool,
 }
 
 /// The cloud moves nothing away from a majority of the hosts. Nor is a host cut off that reaches a majority
@@ -62,6 +64,7 @@ impl Isolation {
             return false;
         }
         self.is_cut_off = false;
+        self.is_closed = false;
         self.state.clone_from(wanted);
         true
     }
@@ -83,18 +86,29 @@ impl Isolation {
     }
 
     /// Takes whether each member's machine and each peer has answered. If the host is cut off, it gives the
-    /// state that the host must take. The open request for a desired state must then be given up.
+    /// state that the host must take. The open request for a desired state must then be given up. Each
+    /// round gives that state again, until [`Isolation::closed`] confirms it.
     pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<Wanted> {
         self.last_probe = now;
-        if self.is_cut_off || !is_isolated(members, peers) {
+        self.is_cut_off |= is_isolated(members, peers);
+        if !self.is_cut_off || self.is_closed {
             return None;
         }
-        self.is_cut_off = true;
 
         let mut closed = self.state.clone();
         closed.network.routers.clear();
         closed.network.balancers.clear();
         closed.network.ports.iter_mut().for_each(|port| port.up = false);
         Some(closed)
+    }
+
+    /// The state that [`Isolation::probed`] gave is in force, without a fault.
+    pub fn closed(&mut self) {
+        self.is_closed = self.is_cut_off;
+    }
+
+    /// True from the probes that found the host cut off until it takes a desired state again.
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off
     }
 }

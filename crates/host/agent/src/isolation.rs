@@ -46,9 +46,18 @@ impl Isolation {
         let peers = join_all(peers.into_iter().map(|peer| probe::answers((peer, probe::PORT))));
         let (members, peers) = join(members, peers).await;
 
-        let closed = self.core.borrow_mut().probed(self.began.elapsed(), &members, &peers)?;
-        tracing::warn!("this host is cut off: its routers and ports are closed until the cloud answers");
+        let mut core = self.core.borrow_mut();
+        let was_cut_off = core.is_cut_off();
+        let closed = core.probed(self.began.elapsed(), &members, &peers)?;
+        if !was_cut_off {
+            tracing::warn!("this host is cut off: its routers and ports are closed until the cloud answers");
+        }
         Some(closed)
+    }
+
+    /// The state that [`Isolation::check`] gave is in force. Until then each check gives it again.
+    pub fn closed(&self) {
+        self.core.borrow_mut().closed();
     }
 
     /// Probes while heartbeats fail, and ends when the host has been cut off.

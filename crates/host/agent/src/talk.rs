@@ -114,7 +114,10 @@ pub async fn listen(
         }
         if let Some(closed) = closed {
             version.clear();
-            nets.update(&closed).await.context("the routers and ports were not closed")?;
+            let wiring = nets.update(&closed).await.context("the routers and ports were not closed")?;
+            if wiring.is_whole {
+                isolation.closed();
+            }
         }
         let desired = desired.context("no desired state came")?;
         let Some(Desired { state: wanted, has_local_changes }) = desired else {

@@ -124,6 +124,7 @@ impl World {
                 && let Some(closed) = own.watch(now, is_cut, &reachable)
             {
                 own.apply(&closed.network.balancers);
+                own.isolation.closed();
                 host.waits = None;
                 host.wanted.version.clear();
             }

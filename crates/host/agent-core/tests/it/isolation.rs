@@ -35,3 +35,21 @@ fn a_closed_host_opens_only_behind_a_recent_heartbeat() {
     assert!(!isolation.admit(at(150), isolation.contact(), &state), "the answer is late");
     assert!(isolation.admit(at(131), isolation.contact(), &state));
 }
+
+#[test]
+fn a_closing_is_repeated_until_it_has_succeeded() {
+    let mut isolation = Isolation::default();
+    assert!(isolation.probed(at(10), &[false], &[false]).is_some());
+    assert_eq!(isolation.probe_at(), at(11));
+
+    // A host that is cut off probes nobody.
+    assert!(isolation.probed(at(11), &[], &[]).is_some(), "the first closing has failed");
+
+    isolation.closed();
+    assert!(isolation.probed(at(12), &[], &[]).is_none());
+
+    isolation.acknowledged(at(20));
+    assert!(isolation.admit(at(21), isolation.contact(), &Wanted::default()));
+    assert!(isolation.probed(at(30), &[true], &[true]).is_none());
+    assert!(isolation.probed(at(31), &[false], &[false]).is_some(), "it is cut off a second time");
+}
