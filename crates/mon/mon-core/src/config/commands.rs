@@ -49,7 +49,12 @@ fn set(v: &View, config: &mut config::Draft<'_>, a: &Ask) -> Answer {
     let name = options::normalize(&need(a, "name")?);
     let value = a.text("value");
     let Some(opt) = options::find(&name) else {
-        if name.starts_with("mgr/") || a.flag("force") {
+        if name.starts_with("mgr/") {
+            // Stock's managers have more modules than the table knows, such as the dashboard.
+            set_raw(v, config, a, &name, value)?;
+            return done(format!("loligo ignores {name}: only a module of stock's manager can read it"));
+        }
+        if a.flag("force") {
             return set_raw(v, config, a, &name, value);
         }
         return fail(Errno::EINVAL, format!("unrecognized config option '{name}'"));

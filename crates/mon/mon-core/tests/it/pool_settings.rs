@@ -214,3 +214,14 @@ fn config_set_calls_each_option_ignored_that_the_manual_does_not_describe() {
 
     assert!(accepted > 1500, "only {accepted} options take their default");
 }
+
+#[test]
+fn config_set_calls_a_managers_option_ignored_that_stocks_table_lacks() {
+    let mut model = Model::new(0, 0);
+    for name in ["mgr/dashboard/ssl", "mgr/balancer/activ", "mgr/prometheus/x/server_port"] {
+        let (code, answer) =
+            model.try_run(json!({"prefix": "config set", "who": "mgr", "name": name, "value": "1"}));
+        assert_eq!(code, 0, "{name}");
+        assert!(answer.starts_with(&format!("loligo ignores {name}")), "{name}: {answer}");
+    }
+}
