@@ -30,7 +30,8 @@ INSTANCES = {
     "osd": "osd.0",
     "mon": "mon.a",
 }
-# These have neither log file nor pid file. `volume serve` runs only as the installed program, in the story `logrotate`.
+# These have neither log file nor pid file. `volume serve` runs only as a unit of the installed program, in the story
+# `logrotate`. `hostnet` is a tool that an operator runs in the foreground.
 WITHOUT_FILES = {"hostnet", "volume serve"}
 SLOW_CHECKS = {"agent", "steward run", "mon"}
 
@@ -150,6 +151,16 @@ def check_end(command, name):
         until(f"{name} is missed", is_missed, seconds=180)
 
 
+def check_disk_service_is_missed():
+    """Leaves the reports that `volume serve` would leave, with a short period."""
+    key = f"disks/{ceph('osd', 'metadata', '0')['hostname']}/report"
+    loligo("ceph", "config-key", "set", key, json.dumps({"heartbeat": {"time": 1, "period": 1}}))
+    until("the disk service is missed", lambda: "DISK_SERVICE_DOWN" in checks(), seconds=180)
+
+    loligo("ceph", "config-key", "set", key, json.dumps({"heartbeat": {"time": 2, "period": 3600}}))
+    until("the disk service is back", lambda: "DISK_SERVICE_DOWN" not in checks(), seconds=180)
+
+
 def check_hostnet():
     plan = Path(T, "plan.json")
     plan.write_text(json.dumps({"networks": [], "ports": [], "groups": [], "routers": []}))
@@ -166,6 +177,8 @@ def check_hostnet():
 
 
 assert set(DAEMONS) == set(INSTANCES) | WITHOUT_FILES, "this test does not try each daemon"
+unwatched = {command for command, daemon in DAEMONS.items() if not (daemon["unit"] and daemon["checks"])}
+assert unwatched == {"hostnet"}, f"{unwatched} lack a unit or a health check"
 say("the package's units and its logrotate hook")
 check_package()
 
@@ -179,6 +192,10 @@ start_the_others()
 for command, name in INSTANCES.items():
     check_rotation(command, name)
 check_hostnet()
+
+if IS_LONG:
+    say("the disk service stops")
+    check_disk_service_is_missed()
 
 for command, name in INSTANCES.items():
     say(f"{name} stops")

@@ -17,6 +17,7 @@ const BY_LINE: &[&str] = &[
     "DEVICE_WEAR",
     "DEVICE_UNWATCHED",
     "RBD_MIRROR_DOWN",
+    "DISK_SERVICE_DOWN",
     "CLOUD_MEMBER_DOWN",
     "CLOUD_HOST_DOWN",
     "CLOUD_BACKEND_DOWN",

@@ -3,6 +3,7 @@
 //! A host's own user may only fetch its [`Order`] and leave its [`Report`]. The rights for the work are lent
 //! by whoever orders it, and end with it.
 
+use crate::standby::Heartbeat;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -97,4 +98,7 @@ pub struct Report {
     pub osds: Vec<(u32, String)>,
     /// The last order since its start.
     pub last: Option<(u64, Task, Progress)>,
+    /// Renewed while its service runs, from storage level 4 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heartbeat: Option<Heartbeat>,
 }

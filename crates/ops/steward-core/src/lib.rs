@@ -10,6 +10,7 @@ pub mod alerts;
 mod described;
 pub mod devices;
 pub mod disk_orders;
+pub mod disk_services;
 pub mod expiry;
 pub mod fs_schedules;
 pub mod keys;

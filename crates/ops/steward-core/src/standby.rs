@@ -22,6 +22,13 @@ pub struct Heartbeat {
     pub period: u32,
 }
 
+impl Heartbeat {
+    /// True when its sender counts as down after this time without another one.
+    pub(crate) fn is_overdue(&self, silence: Duration) -> bool {
+        silence > Duration::from_secs(self.period.into()) * MISSED_MAX
+    }
+}
+
 /// What the leader has seen of the others.
 #[derive(Debug, Default)]
 pub struct StandbyWatch {
@@ -62,7 +69,7 @@ impl StandbyWatch {
             };
             self.seen.insert((*name).to_owned(), (beat, silence));
 
-            if silence > Duration::from_secs(beat.period.into()) * MISSED_MAX {
+            if beat.is_overdue(silence) {
                 checks.push(Check::warning(STANDBY_DOWN, format!("steward.{name} does not run")));
             }
         }

@@ -19,9 +19,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 use steward_core::alerts::{self, Damper, Look};
 use steward_core::devices::UNWATCHED;
+use steward_core::disk_services::{self, DiskServiceWatch};
 use steward_core::mirrors::{self, MirrorWatch};
 use steward_core::standby::{Heartbeat, StandbyWatch};
-use steward_core::{Check, Election, Lease, Outcome, Runs, Settings, State, keys};
+use steward_core::{Check, Election, Lease, Outcome, Runs, Settings, State, disk_orders, keys};
 use tokio::task::{JoinHandle, spawn_local};
 
 /// In rounds: the leader renews its lease, and another takes a lease over that stands still.
@@ -29,8 +30,8 @@ const RENEWAL: u32 = 2;
 const TAKEOVER: u32 = 8;
 /// In rounds: the pause before a message is sent again.
 const RETRY: u32 = 12;
-/// In rounds: the time between two looks for mirror daemons.
-const MIRROR_LOOK: u32 = 6;
+/// In rounds: the time between two looks for mirror daemons and the hosts' disk services.
+const DAEMON_LOOK: u32 = 6;
 /// In rounds: the time between two heartbeats.
 const HEARTBEAT: u32 = 12;
 const SCRAPE_SECONDS: i64 = 3600;
@@ -72,7 +73,8 @@ struct Leadership {
     /// The disks that gave the last scrape no verdict.
     unwatched: Vec<Check>,
     mirrors: MirrorWatch,
-    next_mirror_look: Duration,
+    disk_services: DiskServiceWatch,
+    next_daemon_look: Duration,
     standbys: StandbyWatch,
     renewed: Duration,
 }
@@ -97,6 +99,7 @@ impl Leadership {
             probed: state.checks.iter().filter(is_probed).cloned().collect(),
             unwatched: state.checks.iter().filter(|check| check.code == UNWATCHED).cloned().collect(),
             mirrors: MirrorWatch::resume(&state.checks),
+            disk_services: DiskServiceWatch::resume(&state.checks),
             standbys: StandbyWatch::resume(&state.checks, stored),
             state,
             ..Leadership::default()
@@ -136,6 +139,19 @@ impl Leadership {
 
         let running = mirrors::running(&cluster.json(json!({"prefix": "service dump"})).await?);
         self.mirrors.look(&users, &running, monitors);
+        Ok(())
+    }
+
+    async fn look_for_disk_services(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
+        let heartbeats = disk_services::heartbeats(&cluster.keys(disk_orders::PREFIX).await?);
+        if heartbeats.is_empty() {
+            self.disk_services = DiskServiceWatch::default();
+            return Ok(());
+        }
+
+        let osds = cluster.json(json!({"prefix": "osd metadata"})).await?;
+        let osd_hosts: Vec<&str> = items(&osds).iter().map(|osd| text(&osd["hostname"])).collect();
+        self.disk_services.look(&heartbeats, &osd_hosts, System::mono());
         Ok(())
     }
 
@@ -215,10 +231,13 @@ impl Steward {
         let leader = self.leadership.get_or_insert_with(|| Leadership::new(before.clone(), stored));
         leader.probe(settings).await;
         leader.end_scrape().await;
-        if System::mono() >= leader.next_mirror_look {
-            leader.next_mirror_look = System::mono() + self.interval * MIRROR_LOOK;
+        if System::mono() >= leader.next_daemon_look {
+            leader.next_daemon_look = System::mono() + self.interval * DAEMON_LOOK;
             if let Err(e) = leader.look_for_mirrors(cluster, monitors).await {
                 tracing::warn!("the mirror daemons are not checked: {e:#}");
+            }
+            if let Err(e) = leader.look_for_disk_services(cluster).await {
+                tracing::warn!("the hosts' disk services are not checked: {e:#}");
             }
         }
         leader.courier.collect(&mut leader.state.ledger).await;
@@ -239,6 +258,7 @@ impl Steward {
         );
         let others: Vec<&str> = monitors.iter().copied().filter(|name| *name != self.args.id).collect();
         checks.extend(leader.standbys.look(stored, &others, elapsed));
+        checks.extend(leader.disk_services.checks.iter().cloned());
         checks.extend(leader.courier.checks(&settings.notify));
         state.checks = bounded(checks);
         let (targets, damping) = (settings.notify.keys().cloned().collect(), settings.damping);

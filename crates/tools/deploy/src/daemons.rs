@@ -40,9 +40,8 @@ pub const DAEMONS: &[DaemonKind] = &[
     with_journal("dashboard", "loligo-dashboard@", &["GATEWAY_DOWN"]),
     with_journal("rbd-mirror", "loligo-mirror@", &["RBD_MIRROR_DOWN"]),
     with_journal("steward run", "loligo-steward@", &["STEWARD_STANDBY_DOWN", "STEWARD_DOWN"]),
-    // It works only on orders of the web page, which wait for it.
-    DaemonKind { command: "volume serve", unit: Some("loligo-disks"), has_log_file: false, checks: &[] },
-    // A tool that stands in for an agent. Nothing starts it but an operator.
+    with_journal("volume serve", "loligo-disks", &["DISK_SERVICE_DOWN"]),
+    // A tool that stands in for an agent, in the foreground. Neither `up` nor `deploy` starts it.
     DaemonKind { command: "hostnet", unit: None, has_log_file: false, checks: &[] },
 ];
 

@@ -149,6 +149,7 @@ pub fn advice(code: &str) -> &'static str {
         "STEWARD_STANDBY_DOWN" => {
             "It could neither take over nor report a lost quorum. Start `loligo-steward@` on that monitor's host."
         }
+        "DISK_SERVICE_DOWN" => "Orders for that host's disks wait. Start `loligo-disks` there.",
         "RBD_MIRROR_DOWN" => {
             "Without a mirror daemon, copies at this site fall behind. Start `loligo-mirror@` on its host. If it \
              is gone for good, remove its user: `ceph auth rm client.rbd-mirror.NAME`."

@@ -13,14 +13,19 @@ use deploy_core::disks::Disks;
 use deploy_core::facts::Host;
 use deploy_core::places::{Kind, Place};
 use deploy_core::{Planner, Stage, Step, World, files};
-use std::time::{Duration, Instant};
+use levels::{Level as _, StorageLevel};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
 use steward_core::disk_orders::{self as keys, Disk, Order, Progress, Report, Task};
+use steward_core::standby::Heartbeat;
 
 pub const HOME: &str = "/var/lib/loligo/disks";
 const NOTE: &str = "/var/lib/loligo/disks/layout";
 const POLL: Duration = Duration::from_secs(3);
 /// Between two looks at the disks, unless a device has come or gone.
 const LOOK: Duration = Duration::from_secs(300);
+const HEARTBEAT_SECONDS: u32 = 60;
 
 pub fn make_user(host: &str) -> anyhow::Result<Files> {
     let (user, caps) = keys::host_user(host);
@@ -31,6 +36,10 @@ pub fn set_service(keyring: Option<&String>) -> anyhow::Result<()> {
     const UNIT: &str = "loligo-disks.service";
     let Some(keyring) = keyring else {
         run(&["systemctl", "disable", "--now", UNIT])?;
+        // An empty report has no heartbeat that the steward could miss.
+        if let Err(e) = Outbox::open().and_then(|outbox| outbox.post(&Report::default())) {
+            say(Level::Warning, &format!("DISK_SERVICE_DOWN may appear for this host: {e:#}"));
+        }
         return Ok(std::fs::remove_dir_all(HOME)?);
     };
     steward::private_folder(HOME, "root")?;
@@ -129,25 +138,76 @@ fn carry_out(ceph: &Ceph, order: &Order, mut tell: impl FnMut(&Step)) -> anyhow:
     Ok(())
 }
 
-struct Server {
+/// This host's login and its stored report. Heartbeats have a thread of their own, since an order can take
+/// hours.
+struct Outbox {
     host: String,
     ceph: Ceph,
-    report: Report,
-    posted: Option<Report>,
-    /// When the disks were looked at, and the kernel's list of them then.
-    looked: Option<(Instant, String)>,
+    posted: Mutex<Option<Report>>,
 }
 
-impl Server {
-    fn post(&mut self) -> anyhow::Result<()> {
-        if self.posted.as_ref() != Some(&self.report) {
+impl Outbox {
+    fn open() -> anyhow::Result<Outbox> {
+        let host = runtime::short_host();
+        let user = format!("client.{}", keys::host_user(&host).0);
+        let ceph = Ceph::login(&user, &word(format!("{HOME}/keyring"))?)?;
+        Ok(Outbox { host, ceph, posted: Mutex::default() })
+    }
+
+    fn posted(&self) -> MutexGuard<'_, Option<Report>> {
+        self.posted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores what `change` makes of the last report, unless that is the same.
+    fn update(&self, change: impl FnOnce(Option<&Report>) -> Option<Report>) -> anyhow::Result<()> {
+        let mut posted = self.posted();
+        let report = change(posted.as_ref());
+        if report != *posted {
             let words = ["-i", "-", "config-key", "set", &keys::report_key(&self.host)];
-            self.ceph.feed(&words, &serde_json::to_string(&self.report)?)?;
-            self.posted = Some(self.report.clone());
+            self.ceph.feed(&words, &serde_json::to_string(&report)?)?;
+            *posted = report;
         }
         Ok(())
     }
 
+    fn post(&self, report: &Report) -> anyhow::Result<()> {
+        self.update(|last| Some(Report { heartbeat: last.and_then(|last| last.heartbeat), ..report.clone() }))
+    }
+
+    fn send_heartbeat(&self) -> anyhow::Result<()> {
+        let status = self.ceph.ask(&["format-level", "status", "--format=json"])?;
+        if serde_json::from_str::<levels::Status>(&status)?.in_use < StorageLevel::V4.number() {
+            return Ok(());
+        }
+
+        let time = i64::try_from(SystemTime::UNIX_EPOCH.elapsed()?.as_secs())?;
+        let heartbeat = Some(Heartbeat { time, period: HEARTBEAT_SECONDS });
+        self.update(|last| last.map(|last| Report { heartbeat, ..last.clone() }))
+    }
+
+    /// Sends heartbeats until the sender of `stop` is dropped.
+    fn send_heartbeats(&self, stop: &Receiver<()>) {
+        let mut due = Instant::now();
+        while stop.recv_timeout(POLL) == Err(RecvTimeoutError::Timeout) {
+            if Instant::now() < due || self.posted().is_none() {
+                continue;
+            }
+            due = Instant::now() + Duration::from_secs(HEARTBEAT_SECONDS.into());
+            if let Err(e) = self.send_heartbeat() {
+                say(Level::Warning, &format!("no heartbeat is sent: {e:#}"));
+            }
+        }
+    }
+}
+
+struct Server<'a> {
+    outbox: &'a Outbox,
+    report: Report,
+    /// When the disks were looked at, and the kernel's list of them then.
+    looked: Option<(Instant, String)>,
+}
+
+impl Server<'_> {
     fn look(&mut self) -> anyhow::Result<()> {
         let devices = word("/proc/partitions")?;
         if self.looked.as_ref().is_none_or(|(at, seen)| at.elapsed() > LOOK || *seen != devices) {
@@ -161,15 +221,15 @@ impl Server {
             }
             self.looked = Some((Instant::now(), devices));
         }
-        self.post()
+        self.outbox.post(&self.report)
     }
 
     fn work(&mut self, order: &Order) -> anyhow::Result<()> {
-        let user = format!("client.{}", keys::lent_user(&self.host).0);
+        let user = format!("client.{}", keys::lent_user(&self.outbox.host).0);
         let lent = Ceph::login(&user, &order.keyring)?;
         let done = carry_out(&lent, order, |step| {
             self.report.last = Some((order.id, order.task.clone(), Progress::Step(step.to_string())));
-            drop(self.post());
+            drop(self.outbox.post(&self.report));
         });
         let end = done.map_or_else(|e| Progress::Failed(wire::failure(e).why), |()| Progress::Done);
         (self.report.last, self.looked) = (Some((order.id, order.task.clone(), end)), None);
@@ -181,15 +241,15 @@ impl Server {
     }
 
     fn round(&mut self) -> anyhow::Result<()> {
-        let key = keys::order_key(&self.host);
-        if let Ok(text) = self.ceph.ask(&["config-key", "get", &key]) {
+        let key = keys::order_key(&self.outbox.host);
+        if let Ok(text) = self.outbox.ceph.ask(&["config-key", "get", &key]) {
             match serde_json::from_str::<Order>(&text) {
                 Ok(order) if self.report.last.as_ref().is_some_and(|last| last.0 == order.id) => {}
                 Ok(order) => self.work(&order)?,
                 Err(_) => say(Level::Warning, &format!("{key} is no order")),
             }
             self.look()?;
-            self.ceph.ask(&["config-key", "rm", &key])?;
+            self.outbox.ceph.ask(&["config-key", "rm", &key])?;
         }
         self.look()
     }
@@ -198,16 +258,19 @@ impl Server {
 /// Runs until the program is replaced. systemd then starts the new one.
 pub fn serve() -> anyhow::Result<()> {
     runtime::daemon::ignore_hangups()?;
-    let host = runtime::short_host();
-    let ceph =
-        Ceph::login(&format!("client.{}", keys::host_user(&host).0), &word(format!("{HOME}/keyring"))?)?;
-    let mut server = Server { host, ceph, report: Report::default(), posted: None, looked: None };
-    let mut failure = None;
-    while setup::is_installed_program() {
-        let now = server.round().err().map(|e| format!("{e:#}"));
-        now.iter().filter(|_| now != failure).for_each(|why| say(Level::Warning, why));
-        failure = now;
-        std::thread::sleep(POLL);
-    }
+    let outbox = &Outbox::open()?;
+    std::thread::scope(|scope| {
+        let (_running, stop) = mpsc::channel();
+        scope.spawn(move || outbox.send_heartbeats(&stop));
+
+        let mut server = Server { outbox, report: Report::default(), looked: None };
+        let mut failure = None;
+        while setup::is_installed_program() {
+            let now = server.round().err().map(|e| format!("{e:#}"));
+            now.iter().filter(|_| now != failure).for_each(|why| say(Level::Warning, why));
+            failure = now;
+            std::thread::sleep(POLL);
+        }
+    });
     Ok(())
 }
