@@ -23,7 +23,8 @@ impl Pg {
     /// Counts each copy as incomplete whose log begins with a divergent entry. Only a primary that has the
     /// authoritative history, which ends at `auth_head`, can tell.
     pub(crate) fn disown_divergent_tails(&mut self, auth_head: EVersion) {
-        if !self.log.knows(auth_head) {
+        // The log of a copy from before `force-create-pg` is divergent, too.
+        if !self.log.knows(auth_head) || planted!(self.cfg, KeepOldIncarnation) {
             return;
         }
         for info in self.primary.peer_info.values_mut() {
