@@ -4,7 +4,6 @@
 //! by a script from outside the repository. It takes `install`, `up CEPH_CONF DIR PORT` and `down DIR`, and
 //! writes `DIR/openrc` and `DIR/run/*.pid`.
 
-use super::floors;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
@@ -139,18 +138,35 @@ fn table(stock: &Figures, ours: &Figures) -> String {
     text
 }
 
-/// All floors. Without stock's figures, those that need none.
-fn checks(stock: Option<&Figures>, ours: &Figures) -> Vec<Check> {
+/// The beginnings of figures' names, and their aims in times better than stock.
+const AIMS: [(&str, f64); 7] = [
+    ("token issue", 10.0),
+    ("server list", 10.0),
+    ("volume create, until available", 10.0),
+    ("volume create from an image", 10.0),
+    // Work that no cloud can avoid takes most of these times.
+    ("image upload, 1 MiB", 3.5),
+    ("image upload, 128 MiB", 1.3),
+    ("boot from volume", 3.5),
+];
+/// The aims of our cloud alone.
+const LIMITS: [(&str, f64); 2] = [
+    ("from the command to the first token, s", 10.0),
+    ("memory of the cloud (PSS) after all this, MiB", 100.0),
+];
+
+fn checks(stock: &Figures, ours: &Figures) -> Vec<Check> {
     let find = |all: &Figures, name| all.iter().find(|(n, _)| n.starts_with(name)).map(|(_, value)| *value);
-    let check = |name, measured, floor| Check { name, measured, floor: Some(floor), aim: None };
-    let floors = floors::starting("cloud: ").filter_map(|(name, floor)| match floor {
-        Bound::AtMost(_) => Some(check(name.to_owned(), find(ours, name), floor)),
-        Bound::AtLeast(_) => {
-            let ratio = find(stock?, name).zip(find(ours, name)).map(|(stock, ours)| stock / ours);
-            Some(check(format!("{name}, times better"), ratio, floor))
-        }
-    });
-    floors.collect()
+
+    let mut checks = Vec::new();
+    for (name, limit) in LIMITS {
+        checks.push(Check { name: name.to_owned(), measured: find(ours, name), aim: Bound::AtMost(limit) });
+    }
+    for (name, aim) in AIMS {
+        let measured = find(stock, name).zip(find(ours, name)).map(|(stock, ours)| stock / ours);
+        checks.push(Check { name: format!("{name}, times better"), measured, aim: Bound::AtLeast(aim) });
+    }
+    checks
 }
 
 /// The task. Without stock's script it measures our cloud alone, and writes no page.
@@ -165,10 +181,10 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     for (name, value) in &ours {
         println!("loligo {value:9.2}  {name}");
     }
-    let Some(script) = script else { return verdict::ensure_floors(&checks(None, &ours)) };
+    let Some(script) = script else { return Ok(()) };
     // (This installs Nova, so it comes before the question for its version.)
     let stock = stock(&loligo, &script)?;
-    let checks = checks(Some(&stock), &ours);
+    let checks = checks(&stock, &ours);
     let text = format!(
         "Measured on {}. Stock: Debian's Nova {}.\n\n{}",
         machine(),
@@ -177,7 +193,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     );
     println!("\n{text}");
     fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?;
-    verdict::ensure_floors(&checks)
+    Ok(())
 }
 
 #[cfg(test)]
@@ -198,16 +214,9 @@ mod tests {
     ];
 
     #[test]
-    fn the_recorded_run_passes_and_a_regression_of_any_figure_fails() {
+    fn the_recorded_run_reaches_each_aim() {
         let stock: Figures = RECORDED.iter().map(|(name, stock, _)| (name.to_string(), *stock)).collect();
         let ours: Figures = RECORDED.iter().map(|(name, _, ours)| (name.to_string(), *ours)).collect();
-        verdict::ensure_floors(&checks(Some(&stock), &ours)).unwrap();
-        verdict::ensure_floors(&checks(None, &ours)).unwrap();
-        for (at, factor) in [4.0, 5.0, 1.5, 1.5, 4.0, 3.0, 1.5, 30.0, 3.0].into_iter().enumerate() {
-            let mut worse = ours.clone();
-            worse[at].1 *= factor;
-            let error = verdict::ensure_floors(&checks(Some(&stock), &worse)).unwrap_err().to_string();
-            assert!(error.contains(&worse[at].0[..11]) && !error.contains(';'), "{error}");
-        }
+        assert_eq!(verdict::missed(&checks(&stock, &ours)), [""; 0]);
     }
 }

@@ -1,14 +1,14 @@
 //! The part `cold`: reads that miss every cache, and the time of a mount (`tests/bench/cold.sh`).
 
-use super::floors;
 use super::part::{Report, Run, Subject};
 use super::runs::{Lines, run_script};
-use super::verdict::{Bound, Check};
+use super::verdict::{Bound, Check, SAME_SPEED};
 use crate::cluster::{Cluster, Kind};
 use crate::packages;
 use std::time::Duration;
 
-const JOBS: &[&str] = &[RANDOM, "seqread-4m-q4", "aged-seqread-4m-q4"];
+/// Each job, and its aim in times stock's IOPS.
+const JOBS: &[(&str, f64)] = &[(RANDOM, 1.5), ("seqread-4m-q4", 0.9), ("aged-seqread-4m-q4", 0.8)];
 const RANDOM: &str = "randread-4k-q32";
 /// The same job on the bare device.
 const DEVICE: &str = "device-randread-4k-q32";
@@ -27,7 +27,7 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
     let mut text = format!(
         "| cold job | IOPS {name} | IOPS loligo | times | p99 us {name} | p99 us loligo | loligo's device reads per operation | its bytes, times those asked for |\n|---|---|---|---|---|---|---|---|\n"
     );
-    for job in JOBS {
+    for (job, _) in JOBS {
         let ([other_iops, other_p99], [iops, p99, reads, bytes]) = (other.of(job), ours.of(job));
         let times = iops / other_iops;
         text += &format!(
@@ -42,12 +42,11 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
     text + &format!("\nThe bare device does {:.0} random reads a second at depth 32.\n", ours.iops(DEVICE))
 }
 
-fn checks(name: &str, other: &Lines, ours: &Lines, floor: Option<Bound>) -> Vec<Check> {
-    let check = |job: &&str| Check {
+fn checks(name: &str, other: &Lines, ours: &Lines, aim: fn(f64) -> Bound) -> Vec<Check> {
+    let check = |&(job, beside_stock): &(&str, f64)| Check {
         name: format!("cold, {job}: IOPS, times {name}'s"),
         measured: Some(ours.iops(job) / other.iops(job)),
-        floor: Some(floor.unwrap_or_else(|| floors::of(&format!("cold, {job}: IOPS")))),
-        aim: None,
+        aim: aim(beside_stock),
     };
     JOBS.iter().map(check).collect()
 }
@@ -65,16 +64,15 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     let mut report = Report::default();
     if !ours.is_empty() && !baseline.is_empty() {
         report.baseline = table("baseline", baseline, ours);
-        report.baseline_checks = checks("baseline", baseline, ours, Some(floors::of("baseline: IOPS")));
+        report.baseline_checks = checks("baseline", baseline, ours, |_| SAME_SPEED);
     }
     if !ours.is_empty() && !stock.is_empty() {
         report.tables = table("stock", stock, ours);
-        report.checks = checks("stock", stock, ours, None);
+        report.checks = checks("stock", stock, ours, Bound::AtLeast);
         report.checks.push(Check {
             name: format!("cold, {RANDOM}: IOPS, share of the bare device's"),
             measured: Some(ours.iops(RANDOM) / ours.iops(DEVICE)),
-            floor: None,
-            aim: Some(Bound::AtLeast(0.8)),
+            aim: Bound::AtLeast(0.8),
         });
     }
     Ok(report)
@@ -92,13 +90,13 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_or_absent_job_misses_its_floor() {
+    fn a_slow_or_absent_job_misses_its_aim() {
         let stock = lines("randread-4k-q32 4000 9\nseqread-4m-q4 80 9\naged-seqread-4m-q4 100 9");
         let ours = lines("randread-4k-q32 6000 9 1 1\nseqread-4m-q4 71 9 8 1\nmount 0.25 40 1.5");
-        let error = verdict::ensure_floors(&checks("stock", &stock, &ours, None)).unwrap_err().to_string();
+        let checks = checks("stock", &stock, &ours, Bound::AtLeast);
         let missed =
             ["seqread-4m-q4", "aged-seqread-4m-q4"].map(|j| format!("cold, {j}: IOPS, times stock's"));
-        assert_eq!(error, format!("floors are missed: {}", missed.join("; ")));
+        assert_eq!(verdict::missed(&checks), missed);
         let table = table("stock", &stock, &ours);
         assert!(table.contains("| randread-4k-q32 | 4000 | 6000 | 1.50 | 9 | 9 | 1.0 | 1.00 |\n"), "{table}");
         assert!(table.contains("| loligo | 0.25 | 40 | 1.5 |\n"), "{table}");

@@ -1,7 +1,6 @@
 //! The part `erasure`: an image's data in erasure coded pools (`tests/bench/erasure.sh`), and the speed of
 //! the coding beside ISA-L's.
 
-use super::floors;
 use super::part::{Report, Role, Run, Subject};
 use super::runs::{Lines, run_script};
 use super::verdict::{Bound, Check};
@@ -13,12 +12,12 @@ use std::time::Duration;
 
 /// k and m.
 const CODES: [(usize, usize); 2] = [(2, 1), (4, 2)];
-/// The jobs that have a floor, with the aim of the first code beside three copies.
-const JUDGED: [(&str, Option<f64>); 4] = [
-    ("randwrite-4k-q32", Some(0.64)),
-    ("randread-4k-q32", Some(0.9)),
-    ("seqwrite-4m-q4", Some(1.44)),
-    ("seqread-4m-q4", None),
+/// Each job with its aim beside stock, and the aim of the first code beside three copies.
+const JUDGED: [(&str, f64, Option<f64>); 4] = [
+    ("randwrite-4k-q32", 2.0, Some(0.64)),
+    ("randread-4k-q32", 1.5, Some(0.9)),
+    ("seqwrite-4m-q4", 1.0, Some(1.44)),
+    ("seqread-4m-q4", 1.0, None),
 ];
 const PRINTED: [&str; 3] = ["randwrite-4k-q1", "degraded-randread-4k-q32", "degraded-seqread-4m-q4"];
 
@@ -39,24 +38,24 @@ fn one_round(subject: &Subject, (k, m): (usize, usize), seconds: u64) -> anyhow:
 fn replicated_round(subject: &Subject, seconds: u64) -> anyhow::Result<String> {
     let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
     let (seconds_text, limit) = (seconds.to_string(), Duration::from_secs(120 + 4 * seconds));
-    let jobs = JUDGED.iter().filter(|(_, aim)| aim.is_some());
-    jobs.map(|(job, _)| run_script(&mut cluster, "load.sh", &["", &seconds_text, job], None, limit)).collect()
+    let jobs = JUDGED.iter().filter(|(.., aim)| aim.is_some());
+    jobs.map(|(job, ..)| run_script(&mut cluster, "load.sh", &["", &seconds_text, job], None, limit))
+        .collect()
 }
 
-/// Adds the rows and the floors of one code.
+/// Adds the rows and the aims of one code.
 fn compare(code: &str, stock: &Lines, ours: &Lines, report: &mut Report) {
-    for job in JUDGED.iter().map(|(job, _)| job).chain(&PRINTED) {
+    for job in JUDGED.iter().map(|(job, ..)| job).chain(&PRINTED) {
         let ([stock_iops, .., stock_cpu], [iops, .., cpu]) = (stock.of::<5>(job), ours.of::<5>(job));
         let times = iops / stock_iops;
         report.tables += &format!(
             "| {code} | {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_cpu:.0} | {cpu:.0} |\n"
         );
     }
-    report.checks.extend(JUDGED.map(|(job, _)| Check {
+    report.checks.extend(JUDGED.map(|(job, aim, _)| Check {
         name: format!("{code}, {job}: IOPS, times stock's"),
         measured: Some(ours.iops(job) / stock.iops(job)),
-        floor: Some(floors::of(&format!("erasure, {job}: IOPS"))),
-        aim: None,
+        aim: Bound::AtLeast(aim),
     }));
 }
 
@@ -87,8 +86,7 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
     report.checks.push(Check {
         name: "4+2: encoding, times ISA-L's".to_owned(),
         measured: Some(ours.of::<1>("4+2/65536")[0] / isal.of::<1>("4+2/65536")[0]),
-        floor: None,
-        aim: Some(Bound::AtLeast(1.0)),
+        aim: Bound::AtLeast(1.0),
     });
     Ok(())
 }
@@ -123,11 +121,11 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     }
     report.tables += &recovery;
     let [_, ours] = &all[0];
-    report.checks.extend(JUDGED.into_iter().filter(|(_, aim)| aim.is_some()).map(|(job, aim)| Check {
+    let beside_copies = JUDGED.into_iter().filter_map(|(job, _, aim)| Some((job, aim?)));
+    report.checks.extend(beside_copies.map(|(job, aim)| Check {
         name: format!("2+1, {job}: IOPS, times our three copies"),
         measured: Some(ours.iops(job) / replicated.iops(job)),
-        floor: None,
-        aim: aim.map(Bound::AtLeast),
+        aim: Bound::AtLeast(aim),
     }));
     measure_coding(run.rounds, &mut report)?;
     Ok(report)
@@ -139,17 +137,16 @@ mod tests {
     use crate::bench::verdict;
 
     #[test]
-    fn small_requests_have_the_higher_floors() {
+    fn small_requests_have_the_higher_aims() {
         let [stock, ours] = [100, 140].map(|iops| {
             let mut lines = Lines::default();
-            JUDGED.iter().for_each(|(job, _)| lines.add(&format!("{job} {iops} 1 1 1 1 1")).unwrap());
+            JUDGED.iter().for_each(|(job, ..)| lines.add(&format!("{job} {iops} 1 1 1 1 1")).unwrap());
             lines
         });
         let mut report = Report::default();
         compare("4+2", &stock, &ours, &mut report);
         let missed = ["write", "read"].map(|job| format!("4+2, rand{job}-4k-q32: IOPS, times stock's"));
-        let error = verdict::ensure_floors(&report.checks).unwrap_err().to_string();
-        assert_eq!(error, format!("floors are missed: {}", missed.join("; ")));
+        assert_eq!(verdict::missed(&report.checks), missed);
     }
 
     #[test]

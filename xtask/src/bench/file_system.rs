@@ -4,7 +4,6 @@
 //! A shared machine drifts within a minute. So each job runs on the two in turn, and a figure is the median
 //! of the ratios of neighbouring runs.
 
-use super::floors;
 use super::median;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
@@ -261,8 +260,8 @@ fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Ve
     Ok(sides.into_iter().map(|(_, figures)| figures).collect())
 }
 
-/// The comparison in Markdown, and its floors and aims.
-fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
+/// The comparison in Markdown, and its aims.
+fn compare(stock: &Figures, ours: &Figures) -> String {
     let mut text = String::from(
         "| cached inodes: job | stock, a second | loligo, a second | times | stock's MDS, CPU us/op | ours | times less |\n\
          |---|---|---|---|---|---|---|\n",
@@ -283,11 +282,10 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
     }
     let rate = jobs().map(|(s, o)| o.ratio(s, rate)).min_by(f64::total_cmp);
     let cpu = jobs().map(|(s, o)| s.ratio(o, cpu)).min_by(f64::total_cmp);
-    let check = |name: &str, measured, floor, aim| Check { name: name.to_owned(), measured, floor, aim };
-    let floor = |name| Some(floors::of(name));
+    let check = |name: &str, measured, aim| Check { name: name.to_owned(), measured, aim };
     let mut checks = vec![
-        check("the worst job's rate, times stock's", rate, floor("fs: rate"), None),
-        check("the worst job's CPU, times less", cpu, floor("fs: CPU"), Some(Bound::AtLeast(10.0))),
+        check("the worst job's rate, times stock's", rate, Bound::AtLeast(1.0)),
+        check("the worst job's CPU, times less", cpu, Bound::AtLeast(10.0)),
     ];
     text += "\n| cached inodes | stock, bytes for each | loligo |\n|---|---|---|\n";
     for ((inodes, s), (_, o)) in stock.memory.iter().zip(&ours.memory) {
@@ -295,13 +293,12 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
         checks.push(check(
             &format!("memory at {inodes} inodes, times less"),
             Some(s / o),
-            floor("fs: memory"),
-            None,
+            Bound::AtLeast(2.0),
         ));
     }
     let bytes = ours.memory.last().map(|(_, bytes)| *bytes);
-    checks.push(check("bytes for a cached inode", bytes, None, Some(Bound::AtMost(500.0))));
-    (text + &verdict::table(&checks), checks)
+    checks.push(check("bytes for a cached inode", bytes, Bound::AtMost(500.0)));
+    text + &verdict::table(&checks)
 }
 
 /// The task.
@@ -323,13 +320,12 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut cluster = Cluster::fresh_of(Kind::Loligo, profile.loligo()?, "bench", 1)?;
     let all = measure(&cluster, &kinds, sizes).inspect_err(|_| cluster.keep())?;
     let [stock, ours] = &all[..] else { return Ok(()) };
-    let (tables, checks) = compare(stock, ours);
+    let tables = compare(stock, ours);
     let (machine, build) = (machine(), profile.name());
     let flags = format!("--files {files} --rounds {rounds}");
     let text = format!("Measured on {machine}. loligo's `{build}` build, `{flags}`.\n\n{tables}");
     println!("\n{text}");
-    write_page("bench --fs", &text, rounds as usize)?;
-    verdict::ensure_floors(&checks)
+    write_page("bench --fs", &text, rounds as usize)
 }
 
 #[cfg(test)]
@@ -355,14 +351,13 @@ mod tests {
     #[test]
     fn the_worst_job_decides() {
         let stock = figures([(100.0, 300.0), (100.0, 300.0)], 3000.0);
-        let verdict = |ours| verdict::ensure_floors(&compare(&stock, &ours).1).map_err(|e| e.to_string());
-        assert_eq!(verdict(figures([(400.0, 20.0), (100.0, 150.0)], 1500.0)), Ok(()));
-        for (ours, missed) in [
-            (figures([(400.0, 20.0), (99.0, 20.0)], 400.0), "the worst job's rate, times stock's"),
-            (figures([(400.0, 151.0), (400.0, 20.0)], 400.0), "the worst job's CPU, times less"),
-            (figures([(400.0, 20.0), (400.0, 20.0)], 1501.0), "memory at 1000 inodes, times less"),
-        ] {
-            assert_eq!(verdict(ours), Err(format!("floors are missed: {missed}")));
-        }
+        let text = compare(&stock, &figures([(400.0, 20.0), (99.0, 150.0)], 1500.0));
+
+        assert!(
+            text.contains("| the worst job's rate, times stock's | 1 | 0.99 | aim not reached |"),
+            "{text}"
+        );
+        assert!(text.contains("| the worst job's CPU, times less | 10 | 2.00 | aim not reached |"), "{text}");
+        assert!(text.contains("| memory at 1000 inodes, times less | 2 | 2.00 | holds |"), "{text}");
     }
 }

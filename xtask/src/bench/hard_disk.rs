@@ -1,7 +1,6 @@
 //! The parts `hdd` and `hdd-ssd`: one OSD on a model of a hard disk, alone and beside flash
 //! (`tests/bench/hard_disk.py`).
 
-use super::floors;
 use super::part::{Report, Role, Run, Subject};
 use super::runs::{Lines, run_script};
 use super::verdict::{Bound, Check};
@@ -56,8 +55,7 @@ fn checks(stock: &Lines, ours: &Lines) -> Vec<Check> {
         Check {
             name: format!("{job}: IOPS, times stock's"),
             measured: Some(ours.iops(job) / stock.iops(job)),
-            floor: Some(floors::of(if is_small_write { "hdd, small writes: IOPS" } else { "hdd: IOPS" })),
-            aim: (!is_small_write).then_some(Bound::AtLeast(1.0)),
+            aim: Bound::AtLeast(if is_small_write { 3.0 } else { 1.0 }),
         }
     };
     JOBS.iter().map(check).collect()
@@ -85,15 +83,14 @@ mod tests {
     use crate::bench::verdict;
 
     #[test]
-    fn small_writes_have_the_higher_floor_and_the_worn_image_has_none() {
-        let [stock, ours] = [(100, 100), (90, 10)].map(|(iops, worn)| {
+    fn small_writes_have_the_higher_aim_and_the_worn_image_has_none() {
+        let [stock, ours] = [(100, 100), (100, 10)].map(|(iops, worn)| {
             let mut lines = Lines::default();
             JOBS.iter().for_each(|job| lines.add(&format!("{job} {iops} 1 1 1")).unwrap());
             lines.add(&format!("{WORN} {worn} 1 1 1")).unwrap();
             lines
         });
-        let error = verdict::ensure_floors(&checks(&stock, &ours)).unwrap_err().to_string();
         let missed = ["q1", "q32"].map(|depth| format!("randwrite-4k-{depth}: IOPS, times stock's"));
-        assert_eq!(error, format!("floors are missed: {}", missed.join("; ")));
+        assert_eq!(verdict::missed(&checks(&stock, &ours)), missed);
     }
 }

@@ -1,6 +1,5 @@
 //! `cargo xtask bench --iscsi`: our gateway beside `tgt` with its RBD store, on one image of one cluster.
 
-use super::floors;
 use super::runs::{median, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
@@ -43,7 +42,7 @@ fn parse(text: &str) -> anyhow::Result<Vec<Job>> {
     Ok(jobs.collect())
 }
 
-fn report(jobs: &[Job]) -> (String, Vec<Check>) {
+fn report(jobs: &[Job]) -> String {
     let mut text = String::from(
         "| job | IOPS tgt | IOPS loligo | p50 us tgt | p50 us loligo | p99 us tgt | p99 us loligo | CPU us/op tgt \
          | CPU us/op loligo |\n|---|---|---|---|---|---|---|---|---|\n",
@@ -55,16 +54,15 @@ fn report(jobs: &[Job]) -> (String, Vec<Check>) {
         checks.push(Check {
             name: format!("{name}: IOPS, times tgt's"),
             measured: Some(ours[0] / tgt[0]),
-            floor: Some(floors::of("iscsi: IOPS")),
-            aim: name.contains("-4k-").then_some(Bound::AtLeast(2.0)),
+            aim: Bound::AtLeast(if name.contains("-4k-") { 2.0 } else { 1.0 }),
         });
     }
     if let Some(Job { tgt, ours, .. }) = jobs.last() {
         text += &format!("\nPeak memory: tgt {:.0} MiB, loligo {:.0} MiB.\n", tgt[4], ours[4]);
         let name = "the gateway's peak memory, MiB".to_owned();
-        checks.push(Check { name, measured: Some(ours[4]), floor: None, aim: Some(Bound::AtMost(50.0)) });
+        checks.push(Check { name, measured: Some(ours[4]), aim: Bound::AtMost(50.0) });
     }
-    (text + &verdict::table(&checks), checks)
+    text + &verdict::table(&checks)
 }
 
 /// The task.
@@ -87,7 +85,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let limit = Duration::from_secs(180 + 24 * rounds * (seconds + 5));
     let printed = run_script(&mut cluster, "iscsi.sh", &words.each_ref().map(String::as_str), None, limit)?;
     print!("{printed}");
-    let (tables, checks) = report(&parse(&printed)?);
+    let tables = report(&parse(&printed)?);
     let text = format!(
         "Measured on {}. tgt {}. loligo's `{}` build, `--seconds {seconds} --rounds {rounds}`.\n\n{tables}",
         machine(),
@@ -95,8 +93,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         profile.name()
     );
     println!("\n{text}");
-    write_page("bench --iscsi", &text, rounds as usize)?;
-    verdict::ensure_floors(&checks)
+    write_page("bench --iscsi", &text, rounds as usize)
 }
 
 #[cfg(test)]
@@ -104,14 +101,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_slower_than_tgt_misses_the_floor() {
+    fn a_job_slower_than_tgt_misses_its_aim() {
         let printed = "a-4k-q1+loligo 90 1 2 3 20\na-4k-q1+tgt 100 1 2 3 60\na-4k-q1+loligo 70 1 2 3 30\n";
-        let (text, checks) = report(&parse(printed).unwrap());
+        let text = report(&parse(printed).unwrap());
         assert!(
             text.contains("| a-4k-q1 | 100 | 80 |") && text.contains("tgt 60 MiB, loligo 30 MiB"),
             "{text}"
         );
-        assert!(verdict::ensure_floors(&checks).is_err());
+        assert!(text.contains("| 2 | 0.80 | aim not reached |"), "{text}");
         assert!(parse("a+tgt 1 2").is_err());
     }
 }

@@ -1,16 +1,15 @@
 //! `cargo xtask bench`: stock Ceph and loligo in turn under the same load, and how they compare.
 //!
 //! Machines are noisy, so only ratios of one session count: each round runs both, one after the other and
-//! never at once, and a figure is the median over the rounds. Each part's tables and floors go to
+//! never at once, and a figure is the median over the rounds. Each part's tables and aims go to
 //! `docs/reference/performance.md`, between two marks; what stands around them is written by hand and stays.
-//! A comparison with another program of ours (`--baseline`) is only printed.
+//! A comparison with another program of ours (`--baseline`) is only printed, and fails on a loss.
 
 pub mod cloud;
 mod cold;
 mod erasure;
 mod file_system;
 mod filters;
-pub mod floors;
 mod hard_disk;
 mod iscsi;
 mod paired;
@@ -66,24 +65,25 @@ struct Figures {
 const OURS: &str = "+ours";
 const STOCKS: &str = "+stock";
 
-/// A job, its figure, and the aim. Aim and [floor](floors) say how many times better than stock loligo is.
-type Target = (&'static str, Of, Option<f64>);
+/// A job, its figure, and how many times better than stock loligo aims to be.
+type Target = (&'static str, Of, f64);
 
 /// Our library beside stock's, on loligo.
 const LIBRARY_TARGETS: &[Target] = &[
-    ("randread-4k-q32", Of::Iops, Some(2.0)),
-    ("randread-4k-q32", Of::ClientCpu, Some(4.0)),
-    ("randread-4k-q1", Of::Latency, None),
-    ("randwrite-4k-q32", Of::ClientCpu, Some(3.0)),
-    ("randwrite-4k-q32-cache", Of::ClientCpu, None),
-    ("seqwrite-4m-q4", Of::Iops, None),
-    ("seqread-4m-q4", Of::Iops, None),
+    ("randread-4k-q32", Of::Iops, 2.0),
+    ("randread-4k-q32", Of::ClientCpu, 4.0),
+    ("randread-4k-q1", Of::Latency, 1.43),
+    ("randwrite-4k-q32", Of::ClientCpu, 3.0),
+    ("randwrite-4k-q32-cache", Of::ClientCpu, 3.0),
+    // The disk and the copies bound these two, whichever library runs them.
+    ("seqwrite-4m-q4", Of::Iops, 0.75),
+    ("seqread-4m-q4", Of::Iops, 0.75),
 ];
 
 /// What one cluster did in one round: jobs in order, and the OSDs' memory in bytes after it.
 type Round = (Vec<(String, Figures)>, u64);
 
-/// Which figure a floor is about; every ratio is so that more is better for us.
+/// Which figure an aim is about; every ratio is so that more is better for us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Of {
     Iops,
@@ -103,14 +103,14 @@ impl Of {
 
 /// loligo's cluster beside stock's, both with stock's library.
 const CLUSTER_TARGETS: &[Target] = &[
-    ("randwrite-4k-q32", Of::Iops, Some(4.0)),
-    ("randwrite-4k-q32", Of::CpuPerOp, None),
-    ("randwrite-4k-q1", Of::Latency, None),
-    ("randread-4k-q32", Of::Iops, None),
-    ("randread-4k-q32", Of::CpuPerOp, None),
-    ("seqwrite-4m-q4", Of::Iops, Some(1.5)),
-    ("seqread-4m-q4", Of::Iops, Some(1.5)),
-    ("seqread-4m-q4", Of::CpuPerOp, Some(2.27)),
+    ("randwrite-4k-q32", Of::Iops, 4.0),
+    ("randwrite-4k-q32", Of::CpuPerOp, 6.0),
+    ("randwrite-4k-q1", Of::Latency, 2.0),
+    ("randread-4k-q32", Of::Iops, 1.8),
+    ("randread-4k-q32", Of::CpuPerOp, 4.0),
+    ("seqwrite-4m-q4", Of::Iops, 1.5),
+    ("seqread-4m-q4", Of::Iops, 1.5),
+    ("seqread-4m-q4", Of::CpuPerOp, 2.27),
 ];
 
 fn ratio(of: Of, ours: Figures, stock: Figures) -> f64 {
@@ -259,27 +259,24 @@ fn check(subject: &str, &(job, of, aim): &Target, pair: Option<(Figures, Figures
     Check {
         name: format!("{subject}, {job}: {}", of.text()),
         measured: pair.map(|(stock, ours)| ratio(of, ours, stock)),
-        floor: Some(floors::of(&format!("{subject}, {job}: {}", of.name()))),
-        aim: aim.map(Bound::AtLeast),
+        aim: Bound::AtLeast(aim),
     }
 }
 
-/// The floors and aims of the part `clusters`, from the jobs on stock's cluster and on ours.
+/// The aims of the part `clusters`, from the jobs on stock's cluster and on ours.
 fn cluster_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
     let find = |jobs: &[(String, Figures)], job| jobs.iter().find(|(name, _)| name == job).map(|(_, f)| *f);
     let mut all: Vec<Check> =
         CLUSTER_TARGETS.iter().map(|t| check("cluster", t, find(stock, t.0).zip(find(ours, t.0)))).collect();
-    // A time depends on the machine, so its floor is the ratio to stock above.
     all.push(Check {
         name: "cluster, randread-4k-q32: OSD CPU per operation, us".to_owned(),
         measured: find(ours, "randread-4k-q32").map(|f| f.cpu_us_per_op),
-        floor: None,
-        aim: Some(Bound::AtMost(20.0)),
+        aim: Bound::AtMost(20.0),
     });
     all
 }
 
-/// The floors and aims of the part `libraries`.
+/// The aims of the part `libraries`.
 fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
     let mut all: Vec<Check> =
         LIBRARY_TARGETS.iter().map(|t| check("library", t, of_libraries(ours, t.0))).collect();
@@ -287,8 +284,7 @@ fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Ve
     all.push(Check {
         name: format!("library on stock Ceph, its worst job: {}", Of::Iops.text()),
         measured: on_stock.map(|(stock, ours)| ratio(Of::Iops, ours, stock)).min_by(f64::total_cmp),
-        floor: Some(floors::of("library on stock Ceph: IOPS")),
-        aim: Some(Bound::AtLeast(1.0)),
+        aim: Bound::AtLeast(1.0),
     });
     all
 }
@@ -408,8 +404,6 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         Some(release) => build::released(&release.commit, profile),
         None => fs::canonicalize(&word).context(word),
     };
-    let release =
-        baseline.as_deref().map(releases::find).transpose()?.flatten().map(|release| release.number);
     let baseline = baseline.map(program_of).transpose()?;
     let mut subjects = Vec::new();
     if runs(Role::Stock) {
@@ -419,15 +413,15 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         subjects.push(Subject { role: Role::Loligo, kind: Kind::Loligo, program: profile.loligo()? });
     }
     subjects.extend(baseline.map(|program| Subject { role: Role::Baseline, kind: Kind::Loligo, program }));
-    let run = Run { subjects, release, profile, seconds, rounds };
+    let run = Run { subjects, profile, seconds, rounds };
     let mut checks = Vec::new();
     for (part, measure) in parts {
         util::progress(&format!("the part {part}"));
         let report = measure(&run)?;
         publish(part, &run, &report)?;
-        checks.extend(report.checks.into_iter().chain(report.baseline_checks));
+        checks.extend(report.baseline_checks);
     }
-    verdict::ensure_floors(&checks)
+    verdict::ensure_no_loss(&checks)
 }
 
 #[cfg(test)]
@@ -493,43 +487,23 @@ seqread-4m-q4+ours 418 0 9175 0 2215 1779
 randwrite-4k-q32-cache+stock 10987 0 766 0 0 52
 randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
 
-    /// The checks of the recorded run, with one text in it replaced.
-    fn recorded(old: &str, new: &str) -> Vec<Check> {
-        let [stock, ours] = [ON_STOCK, ON_LOLIGO].map(|text| parse(&text.replace(old, new)).unwrap());
-        cluster_checks(&stock, &ours).into_iter().chain(library_checks(&stock, &ours)).collect()
-    }
-
     #[test]
-    fn the_recorded_run_passes_and_its_missed_aims_are_printed() {
-        let checks = recorded("", "");
-        verdict::ensure_floors(&checks).unwrap();
+    fn the_missed_aims_of_a_recorded_run_are_printed() {
+        let [stock, ours] = [ON_STOCK, ON_LOLIGO].map(|text| parse(text).unwrap());
+        let mut checks = cluster_checks(&stock, &ours);
+        checks.extend(library_checks(&stock, &ours));
+
         let table = verdict::table(&checks);
         assert_eq!(
             table.lines().filter(|l| l.ends_with("| aim not reached |")).collect::<Vec<_>>(),
             [
-                "| cluster, randwrite-4k-q32: IOPS, times stock's | 3 | 4 | 3.64 | aim not reached |",
-                "| cluster, seqread-4m-q4: OSD CPU per operation, times less | 1.3 | 2.27 | 2.10 | aim not reached |",
-                "| cluster, randread-4k-q32: OSD CPU per operation, us |  | at most 20 | 30.00 | aim not reached |",
-                "| library, randwrite-4k-q32: client CPU per operation, times less | 2.4 | 3 | 2.96 | aim not reached |",
-                "| library on stock Ceph, its worst job: IOPS, times stock's | 0.75 | 1 | 0.95 | aim not reached |",
+                "| cluster, randwrite-4k-q32: IOPS, times stock's | 4 | 3.64 | aim not reached |",
+                "| cluster, seqread-4m-q4: OSD CPU per operation, times less | 2.27 | 2.10 | aim not reached |",
+                "| cluster, randread-4k-q32: OSD CPU per operation, us | at most 20 | 30.00 | aim not reached |",
+                "| library, randwrite-4k-q32: client CPU per operation, times less | 3 | 2.96 | aim not reached |",
+                "| library on stock Ceph, its worst job: IOPS, times stock's | 1 | 0.95 | aim not reached |",
             ]
         );
-    }
-
-    #[test]
-    fn a_regression_or_a_missing_job_fails() {
-        for (old, new, missed) in [
-            (" 5808 ", " 4400 ", "cluster, randwrite-4k-q32: IOPS, times stock's"),
-            (" 149 ", " 160 ", "cluster, randwrite-4k-q32: OSD CPU per operation, times less"),
-            (" 1949 ", " 3300 ", "cluster, seqread-4m-q4: OSD CPU per operation, times less"),
-            (" 148 25", " 148 33", "library, randwrite-4k-q32: client CPU per operation, times less"),
-            (" 418 ", " 300 ", "library, seqread-4m-q4: IOPS, times stock's"),
-            (" 1620 ", " 1000 ", "library on stock Ceph, its worst job: IOPS, times stock's"),
-            ("randread-4k-q1+ours", "other+ours", "library, randread-4k-q1: p50 latency, times less"),
-        ] {
-            let error = verdict::ensure_floors(&recorded(old, new)).unwrap_err();
-            assert_eq!(error.to_string(), format!("floors are missed: {missed}"));
-        }
     }
 
     #[test]

@@ -4,8 +4,8 @@
 //! runs on them in turn, and a figure is the median of the ratios of neighbouring runs. One cluster can stay
 //! a tenth slower than another for all its life, so each round has fresh ones.
 
-use super::verdict::{Bound, Check};
-use super::{Figures, Report, Role, Round, Run, clusters, floors, median, medians, warm_jobs};
+use super::verdict::{self, Bound, Check, SAME_COST, SAME_SPEED};
+use super::{Figures, Report, Role, Round, Run, clusters, median, medians, warm_jobs};
 use crate::cluster::Cluster;
 use anyhow::Context;
 
@@ -26,29 +26,38 @@ const WARM_UP_SECONDS: u64 = 8;
 /// The runs of one cluster, in the order of the other's.
 type Runs = Vec<(String, Figures)>;
 
-/// No job may be slower or dearer than the baseline's, and no tail of small writes should be longer.
-/// Beside a `release`, a job may have a stricter floor of its own.
-fn checks(baseline: &Runs, ours: &Runs, release: &str) -> Vec<Check> {
+/// The median ratio of a figure in the pairs of a job's runs.
+fn compare(
+    baseline: &Runs,
+    ours: &Runs,
+    job: &str,
+    figure: &str,
+    of: fn(&Figures) -> f64,
+    aim: Bound,
+) -> Check {
+    let pairs = baseline.iter().zip(ours).filter(|(run, _)| run.0 == job);
+    let ratios: Vec<f64> = pairs.map(|(old, new)| of(&new.1) / of(&old.1)).collect();
+    let least = ratios.iter().copied().fold(f64::INFINITY, f64::min);
+    let most = ratios.iter().copied().fold(0.0, f64::max);
+
+    let name = format!("{job}: {figure}, times baseline's ({least:.2} to {most:.2})");
+    Check { name, measured: Some(median(ratios)), aim }
+}
+
+/// No job may be slower or dearer than the baseline's.
+fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
     let mut checks = Vec::new();
     for job in JOBS {
-        let check = |figure: &str, of: fn(&Figures) -> f64, floor, aim| {
-            let pairs = baseline.iter().zip(ours).filter(|(run, _)| run.0 == job);
-            let ratios: Vec<f64> = pairs.map(|(old, new)| of(&new.1) / of(&old.1)).collect();
-            let least = ratios.iter().copied().fold(f64::INFINITY, f64::min);
-            let most = ratios.iter().copied().fold(0.0, f64::max);
-            let name = format!("{job}: {figure}, times baseline's ({least:.2} to {most:.2})");
-            Check { name, measured: Some(median(ratios)), floor, aim }
-        };
-        checks.push(check("IOPS", |f| f.iops, Some(floors::of("baseline: IOPS")), None));
-        let cpu = "OSD CPU per operation";
-        let own = floors::starting(&format!("release {release}, {job}: {cpu}")).next();
-        let floor = own.map_or_else(|| floors::of(&format!("baseline: {cpu}")), |(_, floor)| floor);
-        checks.push(check(cpu, |f| f.cpu_us_per_op, Some(floor), None));
-        if job.starts_with("randwrite") {
-            checks.push(check("p99 latency", |f| f.p99_us, None, Some(Bound::AtMost(1.0))));
-        }
+        checks.push(compare(baseline, ours, job, "IOPS", |f| f.iops, SAME_SPEED));
+        checks.push(compare(baseline, ours, job, "OSD CPU per operation", |f| f.cpu_us_per_op, SAME_COST));
     }
     checks
+}
+
+/// The tails of small writes. They are too noisy to fail a run.
+fn tails(baseline: &Runs, ours: &Runs) -> Vec<Check> {
+    let writes = JOBS.iter().filter(|job| job.starts_with("randwrite"));
+    writes.map(|job| compare(baseline, ours, job, "p99 latency", |f| f.p99_us, Bound::AtMost(1.0))).collect()
 }
 
 /// Clock ticks of all processors since the boot, and those that a hypervisor gave to others.
@@ -94,18 +103,19 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         baseline.0.extend(old);
         ours.0.extend(new);
     }
-    let baseline_checks = checks(&baseline.0, &ours.0, run.release.as_deref().unwrap_or_default());
+    let baseline_checks = checks(&baseline.0, &ours.0);
+    let tails = verdict::table(&tails(&baseline.0, &ours.0));
     let after = processor_ticks()?;
     let stolen = 100.0 * (after.1 - before.1) / (after.0 - before.0);
     let table = clusters("baseline", &medians(&[baseline]), &medians(&[ours]))
-        + &format!("\nSteal time was {stolen:.0} % of the processors' time.\n");
+        + &format!("\nSteal time was {stolen:.0} % of the processors' time.\n{tails}");
     Ok(Report { baseline: table, baseline_checks, ..Report::default() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::{parse, verdict};
+    use crate::bench::parse;
 
     fn runs(iops: &[u32]) -> Runs {
         let lines = JOBS.iter().flat_map(|job| iops.iter().map(move |n| format!("{job} {n} 1 1 1 1 1\n")));
@@ -116,26 +126,19 @@ mod tests {
     fn the_same_speed_for_more_cpu_time_is_a_regression() {
         let (baseline, mut ours) = (runs(&[100]), runs(&[100]));
         ours[1].1.cpu_us_per_op = 1.2;
-        let error = verdict::ensure_floors(&checks(&baseline, &ours, "")).unwrap_err().to_string();
+        let error = verdict::ensure_no_loss(&checks(&baseline, &ours)).unwrap_err().to_string();
         assert!(error.contains("randwrite-4k-q1: OSD CPU per operation") && !error.contains(';'), "{error}");
-    }
-
-    #[test]
-    fn the_cpu_time_of_release_0_3_is_too_much_for_small_requests() {
-        let checks = checks(&runs(&[100]), &runs(&[100]), "0.3");
-        let error = verdict::ensure_floors(&checks).unwrap_err().to_string();
-        assert!(error.contains("randwrite-4k-q1: OSD CPU") && !error.contains("4m"), "{error}");
     }
 
     #[test]
     fn a_drifting_machine_hides_no_loss_and_feigns_none() {
         let baseline = runs(&[100, 200, 400]);
-        verdict::ensure_floors(&checks(&baseline, &runs(&[95, 100, 380]), "")).unwrap();
-        let error = verdict::ensure_floors(&checks(&baseline, &runs(&[85, 200, 340]), "")).unwrap_err();
+        verdict::ensure_no_loss(&checks(&baseline, &runs(&[95, 100, 380]))).unwrap();
+        let error = verdict::ensure_no_loss(&checks(&baseline, &runs(&[85, 200, 340]))).unwrap_err();
         assert!(
             error.to_string().contains("seqread-4m-q4: IOPS, times baseline's (0.85 to 1.00)"),
             "{error}"
         );
-        verdict::ensure_floors(&checks(&Runs::new(), &Runs::new(), "")).unwrap_err();
+        verdict::ensure_no_loss(&checks(&Runs::new(), &Runs::new())).unwrap_err();
     }
 }

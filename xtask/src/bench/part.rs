@@ -30,8 +30,6 @@ pub struct Subject {
 /// What the command line asks for.
 pub struct Run {
     pub subjects: Vec<Subject>,
-    /// The baseline's number, if it is a release.
-    pub release: Option<String>,
     pub profile: Profile,
     pub seconds: u64,
     pub rounds: usize,

@@ -66,8 +66,7 @@ fn tables(stock: &[Figures], ours: &[Figures]) -> String {
         let aim = |what: &str, measured: f64, aim: f64| Check {
             name: format!("{}: {what}", ours.job),
             measured: Some(measured),
-            floor: None,
-            aim: Some(Bound::AtMost(aim)),
+            aim: Bound::AtMost(aim),
         };
         checks.push(aim("clients' p99, times that before", ours.p99_during_ms / ours.p99_before_ms, 2.0));
         checks.push(aim("time to clean, times stock's", ours.seconds / stock.seconds, 1.0));

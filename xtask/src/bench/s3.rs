@@ -1,6 +1,5 @@
 //! `cargo xtask bench --s3`: our gateway on our cluster beside stock's radosgw on stock's, with three copies.
 
-use super::floors;
 use super::runs::{Lines, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
@@ -11,43 +10,31 @@ use anyhow::{Context, ensure};
 use std::time::Duration;
 
 const USAGE: &str = "usage: cargo xtask bench --s3 [--rounds N]";
-const JOBS: [&str; 5] = ["put-4k", "get-4k", "put-64m", "get-64m", "list"];
+/// Each job, and its aim in times radosgw's rate.
+const JOBS: [(&str, f64); 5] =
+    [("put-4k", 5.0), ("get-4k", 5.0), ("put-64m", 1.0), ("get-64m", 1.0), ("list", 2.0)];
 const LIMIT: Duration = Duration::from_secs(1800);
 
-fn report(lines: &Lines) -> (String, Vec<Check>) {
-    let (mut text, mut checks) =
-        (String::from("| requests a second | radosgw | loligo |\n|---|---|---|\n"), Vec::new());
-    let mut check = |name: String, measured, floor: &str, aim| {
-        checks.push(Check {
-            name,
-            measured: Some(measured),
-            floor: Some(floors::of(&format!("s3: {floor}"))),
-            aim,
-        });
-    };
-    for job in JOBS {
+fn report(lines: &Lines) -> String {
+    let mut text = String::from("| requests a second | radosgw | loligo |\n|---|---|---|\n");
+    let mut checks = Vec::new();
+    let mut check = |name: String, measured, aim| checks.push(Check { name, measured: Some(measured), aim });
+
+    for (job, aim) in JOBS {
         let [stock, ours] = ["stock", "loligo"].map(|kind| lines.iops(&format!("{job}+{kind}")));
         text += &format!("| {job} | {stock:.1} | {ours:.1} |\n");
-        check(
-            format!("{job}, times radosgw's"),
-            ours / stock,
-            job,
-            job.ends_with("4k").then_some(Bound::AtLeast(5.0)),
-        );
+        check(format!("{job}, times radosgw's"), ours / stock, Bound::AtLeast(aim));
     }
+
     for job in ["put-4k", "list"] {
         let [fewer, more] = ["100000", "1000000"].map(|objects| lines.iops(&format!("{job}+{objects}")));
         text += &format!("| {job} at 100,000 and at a million objects | | {fewer:.1}, {more:.1} |\n");
-        check(
-            format!("{job}: cost at a million objects, times that at 100,000"),
-            fewer / more,
-            "cost at a million objects",
-            None,
-        );
+        let name = format!("{job}: cost at a million objects, times that at 100,000");
+        check(name, fewer / more, Bound::AtMost(1.5));
     }
-    let memory = "MiB during an upload of 5 GiB";
-    check(memory.to_owned(), lines.iops("memory"), memory, None);
-    (format!("{text}\n{}", verdict::table(&checks)), checks)
+
+    check("MiB during an upload of 5 GiB".to_owned(), lines.iops("memory"), Bound::AtMost(256.0));
+    format!("{text}\n{}", verdict::table(&checks))
 }
 
 /// The task.
@@ -84,13 +71,12 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let (printed, mut lines) = (run_script(&mut ours, "s3.sh", &words, None, LIMIT)?, Lines::default());
     print!("{printed}");
     lines.add(&printed)?;
-    let (tables, checks) = report(&lines);
+    let tables = report(&lines);
     let text = format!(
         "Measured on {}. loligo's `{}` build, `--rounds {rounds}`.\n\n{tables}",
         machine(),
         profile.name()
     );
     println!("\n{text}");
-    write_page("bench --s3", &text, rounds)?;
-    verdict::ensure_floors(&checks)
+    write_page("bench --s3", &text, rounds)
 }

@@ -1,7 +1,7 @@
 //! The benchmarks that one script measures: `tests/bench/NAME.py` for `cargo xtask bench --NAME`. It prints a
 //! line for each figure: its name, a tab and its value.
 
-use super::floors;
+use super::verdict::Bound::{self, AtLeast, AtMost};
 use super::verdict::{self, Check};
 use crate::build::Profile;
 use crate::page::{DOC, into_page, machine};
@@ -15,6 +15,21 @@ pub const ALL: [(&str, &[&str]); 3] = [
     ("balancers", &["wrk"]),
     ("backups", &["restic", "ceph-common"]),
     ("import", &["python3-bcrypt", "python3-rados"]),
+];
+
+/// A benchmark, a figure that its script prints, and the aim.
+const AIMS: &[(&str, &str, Bound)] = &[
+    ("balancers", "until ACTIVE, the slowest of 200, ms", AtMost(2000.0)),
+    ("balancers", "until ACTIVE at 200, times that at 20", AtMost(2.0)),
+    ("balancers", "a change at 200, times that at 20", AtMost(2.0)),
+    ("balancers", "throughput, nftables, times direct", AtLeast(0.7)),
+    ("balancers", "throughput, nftables, times plain HAProxy", AtLeast(1.0)),
+    ("balancers", "connections, nftables, times direct", AtLeast(0.5)),
+    ("balancers", "connections, nftables, times plain HAProxy", AtLeast(1.0)),
+    ("backups", "first backup, times as fast as restic", AtLeast(1.0)),
+    ("backups", "after 1 % has changed, times as fast as restic", AtLeast(10.0)),
+    ("backups", "memory for 4 GiB, times that for 512 MiB", AtMost(1.25)),
+    ("import", "CPU for 10,000 servers, times that for 1,000", AtMost(15.0)),
 ];
 
 /// The task. With `--loligo` it measures that program, and writes no page.
@@ -44,11 +59,11 @@ pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Re
         .filter_map(|line| line.split_once('\t'))
         .filter_map(|(n, v)| Some((n, v.parse().ok()?)))
         .collect();
-    let check = |(name, floor): (&str, _)| {
+    let check = |&(_, name, aim): &(&str, &str, Bound)| {
         let measured = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
-        Check { name: name.to_owned(), measured, floor: Some(floor), aim: None }
+        Check { name: name.to_owned(), measured, aim }
     };
-    let checks: Vec<Check> = floors::starting(&format!("{name}: ")).map(check).collect();
+    let checks: Vec<Check> = AIMS.iter().filter(|row| row.0 == name).map(check).collect();
     let mut text = format!(
         "Measured on {}. loligo's `{}` build.\n\n| figure | |\n|---|---|\n",
         machine(),
@@ -62,5 +77,5 @@ pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Re
     if named.is_none() {
         fs::write(DOC, into_page(&fs::read_to_string(DOC)?, &format!("bench --{name}"), &text))?;
     }
-    verdict::ensure_floors(&checks)
+    Ok(())
 }

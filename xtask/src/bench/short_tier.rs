@@ -2,8 +2,7 @@
 //!
 //! It counts the whole machine's time, so that daemons which leave their parents count, too.
 
-use super::floors;
-use super::verdict::{self, Check};
+use super::verdict::{self, Bound, Check};
 use crate::page::{DOC, into_page, machine};
 use crate::{git, releases, util};
 use anyhow::{Context, ensure};
@@ -62,13 +61,12 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let checks = [Check {
         name: format!("CPU time, times {}'s", last.number),
         measured: Some(ours[1] / theirs[1]),
-        floor: Some(floors::of("short tier: CPU, times the last release's")),
-        aim: None,
+        aim: Bound::AtMost(1.0),
     }];
     text += &verdict::table(&checks);
     println!("{text}");
     fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --short-tier", &text))?;
-    verdict::ensure_floors(&checks)
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,26 +1,20 @@
-//! Verdicts on measured figures.
+//! Measured figures beside their aims.
 //!
-//! A floor is what loligo has reached, and a run that misses one fails. An aim is not reached yet, and is
-//! only printed. A figure with an aim has a lower floor, with room for noise, so a regression still fails.
+//! A comparison with stock is a report: it depends on the machine, so a missed aim is only printed. Only a
+//! loss against another build of our own, measured in pairs of runs, fails a benchmark.
 
 use anyhow::ensure;
 use std::fmt;
 
-/// A bound of a figure.
+/// Times the baseline's IOPS that count as no loss. The rest is the noise of a run.
+pub const SAME_SPEED: Bound = Bound::AtLeast(0.9);
+/// The same for the CPU time of an operation.
+pub const SAME_COST: Bound = Bound::AtMost(1.15);
+
 #[derive(Clone, Copy, Debug)]
 pub enum Bound {
     AtLeast(f64),
     AtMost(f64),
-}
-
-impl Bound {
-    /// A figure that was not measured meets no bound.
-    fn is_met_by(self, figure: Option<f64>) -> bool {
-        figure.is_some_and(|figure| match self {
-            Bound::AtLeast(bound) => figure.is_finite() && figure >= bound,
-            Bound::AtMost(bound) => figure <= bound,
-        })
-    }
 }
 
 impl fmt::Display for Bound {
@@ -32,44 +26,43 @@ impl fmt::Display for Bound {
     }
 }
 
-/// A figure with its bounds.
+/// A figure with its aim.
 #[derive(Debug)]
 pub struct Check {
     pub name: String,
     pub measured: Option<f64>,
-    pub floor: Option<Bound>,
-    pub aim: Option<Bound>,
+    pub aim: Bound,
 }
 
 impl Check {
-    fn misses(&self, bound: Option<Bound>) -> bool {
-        bound.is_some_and(|bound| !bound.is_met_by(self.measured))
-    }
-
-    /// The last column of the table.
-    pub fn verdict(&self) -> &'static str {
-        match (self.misses(self.floor), self.misses(self.aim)) {
-            (true, _) => "**floor missed**",
-            (false, true) => "aim not reached",
-            (false, false) => "holds",
-        }
+    /// A figure that was not measured reaches no aim.
+    pub fn holds(&self) -> bool {
+        self.measured.is_some_and(|figure| match self.aim {
+            Bound::AtLeast(bound) => figure.is_finite() && figure >= bound,
+            Bound::AtMost(bound) => figure <= bound,
+        })
     }
 }
 
 /// The checks in Markdown.
 pub fn table(checks: &[Check]) -> String {
-    let mut text = String::from("\n| figure | floor | aim | measured | |\n|---|---|---|---|---|\n");
+    let mut text = String::from("\n| figure | aim | measured | |\n|---|---|---|---|\n");
     for check in checks {
-        let [floor, aim] = [check.floor, check.aim].map(|b| b.map(|b| b.to_string()).unwrap_or_default());
         let measured = check.measured.map_or("none".to_owned(), |figure| format!("{figure:.2}"));
-        text += &format!("| {} | {floor} | {aim} | {measured} | {} |\n", check.name, check.verdict());
+        let verdict = if check.holds() { "holds" } else { "aim not reached" };
+        text += &format!("| {} | {} | {measured} | {verdict} |\n", check.name, check.aim);
     }
     text
 }
 
-/// Fails with the names of the figures that miss their floors.
-pub fn ensure_floors(checks: &[Check]) -> anyhow::Result<()> {
-    let missed: Vec<&str> = checks.iter().filter(|c| c.misses(c.floor)).map(|c| c.name.as_str()).collect();
-    ensure!(missed.is_empty(), "floors are missed: {}", missed.join("; "));
+/// The names of the figures that miss their aims.
+pub fn missed(checks: &[Check]) -> Vec<&str> {
+    checks.iter().filter(|check| !check.holds()).map(|check| check.name.as_str()).collect()
+}
+
+/// Fails if a comparison with the baseline misses its aim.
+pub fn ensure_no_loss(checks: &[Check]) -> anyhow::Result<()> {
+    let losses = missed(checks);
+    ensure!(losses.is_empty(), "worse than the baseline: {}", losses.join("; "));
     Ok(())
 }
