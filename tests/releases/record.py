@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Records what a release offers: record.py NUMBER COMMIT PROGRAM LIBRARY, with that commit's builds.
 
-Commands and flags are asked of the program, and C functions of the client library. Routes, Rust items and xtask's tasks
+Commands, flags and routes are asked of the program, and C functions of the client library. Rust items and xtask's tasks
 are read from the commit's source. The lists go to the folder NUMBER beside this script, and never change afterwards.
 """
 
@@ -9,7 +9,6 @@ import re
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 import commands
@@ -44,20 +43,8 @@ class Source:
         return {path.removeprefix(folder): tests.split(self.read(path))[0] for path in paths}
 
 
-def routes(source: Source) -> Iterator[str]:
-    route = re.compile(r'\b(?:(read|get|post|put|delete|of_agent)\(|(Get|Post|Put|Patch|Delete)(?: as \w+)?,)\s*"(/[^"]*)"')
-    # The balancers have a table, whose rows are served below two versions.
-    row = re.compile(r'^ +(Get|Post|Put|Patch|Delete) "(/[^"]*)"', re.MULTILINE)
-    for crate in source.crates:
-        files = source.files(crate) if crate.startswith("cloud-") else {}
-        text = files.get("routes.rs", "").partition("pub const ROUTES")[2]
-        declared = re.search(r'prefix: "(/[^"]+)"', files.get("lib.rs", ""))
-        prefix = declared[1] if declared else f"/{crate.removeprefix('cloud-')}"
-        for helper, method, pattern in route.findall(text):
-            verb = method or {"read": "get", "of_agent": "post"}.get(helper, helper)
-            yield f"{verb.upper()} {prefix}{pattern}"
-        for method, pattern in row.findall(text):
-            yield from (f"{method.upper()} {prefix}/{version}{pattern}" for version in ["v2", "v2.0"])
+def routes(program: str) -> list[str]:
+    return subprocess.check_output([program, "routes"], text=True).splitlines()
 
 
 def c_functions(library: str) -> list[str]:
@@ -73,7 +60,7 @@ def main() -> None:
     sources = {crate: source.files(crate) for crate in source.crates}
     lists = {
         "commands.txt": commands.record(Path(program), sources),
-        "routes.txt": list(routes(source)),
+        "routes.txt": routes(program),
         "c-functions.txt": c_functions(library),
         "rust-api.txt": rust_api.record(sources),
         "xtask.txt": re.findall(r'Task \{\s*name: "([\w-]+)"', sources["xtask"]["main.rs"]),

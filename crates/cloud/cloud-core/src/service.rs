@@ -15,13 +15,29 @@ pub const SERVICES: &[&Service] = &[
     &cloud_placement::SERVICE,
 ];
 
+/// The services on the port that all share: those of the catalogue, and the importer's.
+pub fn on_shared_port() -> impl Iterator<Item = &'static Service> {
+    SERVICES.iter().copied().chain([&cloud_import::SERVICE])
+}
+
+/// Each route of the shared port, as `GET /image/v2/images`.
+pub fn routes() -> Vec<String> {
+    let mut lines = Vec::new();
+    for service in on_shared_port() {
+        for route in service.routes {
+            lines.push(format!("{} {}{}", route.method.name(), service.prefix, route.path));
+        }
+    }
+    lines
+}
+
 /// The service that a request is for, with the rest of its path, and the service's root as the client sees
 /// it.
 pub fn find(request: &Request) -> Option<(&'static Service, &str, String)> {
     if request.port_of == members::SERVICE.kind {
         return Some((&members::SERVICE, &request.path, String::new()));
     }
-    for s in SERVICES.iter().chain([&&cloud_import::SERVICE]) {
+    for s in on_shared_port() {
         if let Some(rest) = request.path.strip_prefix(s.prefix)
             && (rest.is_empty() || rest.starts_with('/'))
         {

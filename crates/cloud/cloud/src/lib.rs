@@ -50,6 +50,7 @@ mod sweeper;
 mod transfers;
 
 use anyhow::{Context, bail, ensure};
+pub use cloud_core::service::routes;
 use runtime::Program;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -67,6 +67,9 @@ enum Command {
     /// List the program's daemons as JSON, with their units and health checks
     #[command(hide = true)]
     Daemons,
+    /// List the routes of the cloud's APIs
+    #[command(hide = true)]
+    Routes,
     /// Run a monitor (flags of ceph-mon); `mon rebuild` and `mon import-keys` recover lost stores
     #[command(disable_help_flag = true)]
     Mon {
@@ -208,6 +211,7 @@ fn run() -> anyhow::Result<()> {
         }
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Daemons => Ok(runtime::say::line(&deploy::daemons::to_json())?),
+        Command::Routes => Ok(runtime::say::line(&cloud::routes().join("\n"))?),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd_main(args),
         Command::Mds { args } => mds_main(args),

@@ -1,6 +1,6 @@
 //! The routes of each release are still served. `tests/releases/record.py` writes the lists.
 
-use cloud_core::service::SERVICES;
+use cloud_core::service;
 use http_core::{Found, find};
 use std::fs;
 
@@ -23,12 +23,21 @@ fn shape(pattern: &str) -> Vec<Option<&str>> {
 /// True if the router leads this line to a route of the same shape, and not to a wider one before it.
 fn is_served(line: &str) -> bool {
     let (method, path) = line.split_once(' ').unwrap();
-    SERVICES.iter().any(|service| {
+    service::on_shared_port().any(|service| {
         let Some(path) = path.strip_prefix(service.prefix) else { return false };
         let method = service.routes.iter().map(|route| route.method).find(|m| m.name() == method);
         let found = method.map(|method| find(service.routes, method, path));
         matches!(found, Some(Found::Route(route, _)) if shape(route.path) == shape(path))
     })
+}
+
+#[test]
+fn the_next_release_records_only_routes_that_are_served() {
+    let routes = service::routes();
+    let unserved: Vec<&String> = routes.iter().filter(|line| !is_served(line)).collect();
+
+    assert!(routes.iter().any(|line| line.contains(" /import/")));
+    assert!(unserved.is_empty(), "{unserved:#?}");
 }
 
 #[test]
