@@ -1,12 +1,12 @@
-//! `cargo xtask release`: the gate. It refuses until every job of every tier has passed on this code. Then it
+//! `cargo xtask release`: the gate. It refuses until the lints and the jobs of all tiers have passed. Then it
 //! records the release in `tests/releases`: verdicts, interfaces and stores.
 
 use crate::build::{self, Profile};
 use crate::releases::{self, Release};
 use crate::test::jobs::{self, Tier};
 use crate::test::verdicts::{self, Verdict, Verdicts};
-use crate::{client_lib, git, packages, util};
-use anyhow::{bail, ensure};
+use crate::{check, client_lib, git, packages, util};
+use anyhow::{Context, bail, ensure};
 use std::fs;
 
 const USAGE: &str = "usage: cargo xtask release [--dry-run | --save]";
@@ -16,30 +16,29 @@ fn number(version: &str) -> &str {
     version.strip_suffix(".0").unwrap_or(version)
 }
 
-/// The verdicts that hold for this code, and a line for each job that has none. It prints the jobs that did
-/// not run again after a mend.
+/// The verdicts that hold for this code, and a line for each job that has none.
 fn review() -> anyhow::Result<(Vec<Verdict>, Vec<String>)> {
     jobs::ensure_all_have_rows()?;
     let mut verdicts = Verdicts::read()?;
-    let (mut holding, mut open, mut spared) = (Vec::new(), Vec::new(), Vec::new());
+    let mut holding = Vec::new();
+    let mut open = Vec::new();
+
     for tier in Tier::ALL {
-        for job in jobs::of(tier)?.iter().filter(|job| !job.is_preparation()) {
+        for job in jobs::of(tier)?.iter().filter(|job| !job.is_preparation() && !job.is_on_request) {
             match verdicts.holding(tier, job) {
-                Ok(verdict) => {
-                    spared.extend(verdicts.predates_a_mend(&verdict, job).then(|| job.name.clone()));
-                    holding.push(verdict);
-                }
+                Ok(verdict) => holding.push(verdict),
                 Err(why) => open.push(format!("{:<6} {:<28} {why}", tier.name(), job.name)),
             }
         }
     }
-    if !spared.is_empty() {
-        eprintln!("{} jobs passed before a mend that does not name them: {}", spared.len(), spared.join(" "));
-    }
+
     Ok((holding, open))
 }
 
 fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
+    let advisories = fs::read(util::root().join(check::advisories::DATE))
+        .context("the advisories were not checked here: run `cargo xtask check --advisories`")?;
+
     let program = build::loligo()?.to_string_lossy().into_owned();
     let library = client_lib::build(Profile::Dev.unless_chosen()?)?.join(client_lib::FILE);
     let library = library.to_string_lossy();
@@ -49,6 +48,7 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
     packages::guest_kernel()?;
     util::run("tests/releases/record-stores.sh", &[&release.number, &program])?;
     verdicts::write(&release.folder().join("verdicts.tsv"), holding)?;
+    fs::write(release.folder().join("advisories.txt"), advisories)?;
     if util::root().join(releases::SAVED_VERDICTS).exists() {
         fs::remove_file(util::root().join(releases::SAVED_VERDICTS))?;
     }
@@ -84,6 +84,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let release = Release { number: number(env!("CARGO_PKG_VERSION")).to_owned(), commit: git::head()? };
     let is_new = releases::find(&release.number)?.is_none();
     ensure!(is_new, "{} is released: raise the version in Cargo.toml", release.number);
+    check::check(&[])?;
     if flag == "--dry-run" {
         println!(
             "all {} jobs have passed: {} can be release {}",

@@ -2,10 +2,17 @@
 //!
 //! That tool fetches the database, unless `ADVISORY_DB` names a copy. `.cargo/audit.toml` has the exceptions.
 
-use crate::util;
+use crate::{git, util};
+use anyhow::Context;
+use std::fs;
 use std::process::Command;
 
 const VERSION: &str = "0.23.0";
+
+/// Where a passed check notes the date of the database, for the record of a release.
+pub const DATE: &str = "target/advisories.txt";
+/// Where the database is fetched to.
+const FETCHED: &str = "target/advisory-db";
 
 /// The one on the path, or else one that is built once.
 fn program() -> anyhow::Result<String> {
@@ -22,7 +29,14 @@ fn program() -> anyhow::Result<String> {
 /// Fails on each advisory and each warning that has no exception.
 pub fn check() -> anyhow::Result<()> {
     let copy = std::env::var("ADVISORY_DB").ok();
-    let mut args = vec!["audit", "--deny", "warnings"];
-    args.extend(copy.iter().flat_map(|folder| ["--no-fetch", "--db", folder]));
-    util::run(&program()?, &args)
+    let database = copy.as_deref().unwrap_or(FETCHED);
+    let mut args = vec!["audit", "--deny", "warnings", "--db", database];
+    args.extend(copy.is_some().then_some("--no-fetch"));
+    util::run(&program()?, &args)?;
+
+    // A copy without its history has no date. Plain `git -C` would answer for a checkout around it.
+    let git_dir = format!("--git-dir={database}/.git");
+    let date =
+        git::output(&[&git_dir, "log", "-1", "--format=%cs"]).unwrap_or_else(|_| "unknown\n".to_owned());
+    fs::write(util::root().join(DATE), date).context(DATE)
 }

@@ -1,12 +1,11 @@
 //! `cargo xtask check` (read-only) and `cargo xtask fix` (writes).
 
-mod advisories;
+pub mod advisories;
 mod circles;
 mod lint;
 mod manual;
 mod tidy;
 
-use crate::bench::floors;
 use crate::build::SAME_FEATURES;
 use crate::util::run;
 use crate::workspace;
@@ -17,7 +16,7 @@ const WITH_TEST_FEATURES: [&str; 4] = ["mds-core", "osd-ops", "pg", "store-core"
 
 fn house_rules() -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all", "--check"])?;
-    let problems = [tidy::problems(), floors::problems()?].concat();
+    let problems = tidy::problems();
     for p in &problems {
         eprintln!("tidy: {p}");
     }

@@ -1,9 +1,8 @@
 //! What a set of changed files touches: the choice behind `--since`, `--resume` and `cargo xtask release`.
 //!
 //! A wrong choice may cost time, but must never leave a job out. So a path that no rule knows touches
-//! everything.
+//! everything. Only [`Changes::mend`] is narrower, for the slow jobs of a release.
 
-use crate::bench::floors;
 use crate::workspace::{self, Package};
 use crate::{git, util};
 use std::collections::BTreeSet;
@@ -39,14 +38,13 @@ const NAMED_SOURCES: [&str; 9] = [
 ];
 
 /// Parts of `xtask/src` that decide when a job runs, never whether it passes.
-const BOOKKEEPING: [&str; 8] = [
+const BOOKKEEPING: [&str; 7] = [
     "release.rs",
     "test/changes.rs",
     "test/report.rs",
     "test/schedule.rs",
     "test/scripts.rs",
     "test/selection.rs",
-    "test/verdicts",
     "test/verdicts.rs",
 ];
 
@@ -87,18 +85,28 @@ fn is_within(path: &str, folder: &str) -> bool {
 impl Changes {
     /// Whether a job with these inputs may end otherwise than before.
     pub fn touch(&self, inputs: &[Input]) -> bool {
-        inputs.iter().any(|input| {
-            self.everything.is_some()
-                || match input {
-                    Input::Subject(name) => self
-                        .sources
-                        .iter()
-                        .any(|s| is_within(s, WIRE) || is_within(s, &format!("crates/{name}"))),
-                    Input::Crates(folder) => self.crates.iter().any(|c| is_within(c, folder)),
-                    Input::Files(folder) => self.files.iter().any(|f| is_within(f, folder)),
-                    Input::Tree => self.has_any,
-                }
-        })
+        inputs.iter().any(|input| self.everything.is_some() || self.touch_input(input))
+    }
+
+    /// Whether they mend a job's own subject, or what it is made of: its scripts, or the crates that it tests.
+    pub fn mend(&self, subject: &str, inputs: &[Input]) -> bool {
+        let folder = format!("crates/{subject}");
+        let is_of_subject =
+            !subject.is_empty() && self.sources.iter().any(|source| is_within(source, &folder));
+        let mut own_inputs = inputs.iter().filter(|input| !matches!(input, Input::Subject(_)));
+
+        is_of_subject || own_inputs.any(|input| self.touch_input(input))
+    }
+
+    fn touch_input(&self, input: &Input) -> bool {
+        match input {
+            Input::Subject(name) => {
+                self.sources.iter().any(|s| is_within(s, WIRE) || is_within(s, &format!("crates/{name}")))
+            }
+            Input::Crates(folder) => self.crates.iter().any(|c| is_within(c, folder)),
+            Input::Files(folder) => self.files.iter().any(|f| is_within(f, folder)),
+            Input::Tree => self.has_any,
+        }
     }
 }
 
@@ -170,15 +178,7 @@ impl Dependencies {
 
     /// What differs between a commit and the work tree.
     pub fn since(&self, revision: &str) -> anyhow::Result<Changes> {
-        self.since_but_for(revision, &BTreeSet::new())
-    }
-
-    /// The same without some files.
-    pub fn since_but_for(&self, revision: &str, left_out: &BTreeSet<String>) -> anyhow::Result<Changes> {
-        let mut paths = git::changed_since(revision)?;
-        paths.retain(|path| !left_out.contains(path));
-        paths.retain(|path| path != floors::FILE || floors::are_stricter_than_at(revision));
-        Ok(self.of(&paths))
+        Ok(self.of(&git::changed_since(revision)?))
     }
 
     /// A file, the scripts that name it, and those that name them.
@@ -251,7 +251,13 @@ impl Dependencies {
     /// What these files touch.
     pub fn of(&self, paths: &[String]) -> Changes {
         let mut changes = Changes { has_any: !paths.is_empty(), ..Changes::default() };
-        changes.everything = paths.iter().find(|path| !self.add(path, &mut changes)).cloned();
+        for path in paths {
+            let is_limited = self.add(path, &mut changes);
+            if !is_limited {
+                changes.everything.get_or_insert_with(|| path.clone());
+            }
+        }
+
         let dependents: Vec<String> = self.dependents(&changes.sources).collect();
         changes.crates.extend(dependents);
         changes

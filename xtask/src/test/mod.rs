@@ -28,7 +28,7 @@ const USAGE: &str = "usage: cargo xtask test [--long | --gate] [FLAG]...     a t
 
   --job NAME    only this job, or this family of jobs; may be repeated
   --since REV   only what differs from that commit, and what depends on it
-  --resume      only the jobs that have not passed, or were touched since
+  --resume      only the jobs that a release still waits for
   --part N/M    only one of M parts of equal length
   --list        names the jobs, and runs none";
 
@@ -77,8 +77,11 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
         );
     }
     let is_named = |job: &&Job| match (&flags.names[..], subjects) {
-        ([], []) => !job.is_preparation(),
-        (names, _) => names.iter().any(|n| job.is_called(n)) || subjects.iter().any(|f| is_about(job, f)),
+        ([], []) => !job.is_preparation() && (flags.is_list || !job.is_on_request),
+        (names, _) => {
+            names.iter().any(|n| job.is_called(n))
+                || (!job.is_on_request && subjects.iter().any(|f| is_about(job, f)))
+        }
     };
     let mut wanted: Vec<&Job> = all.iter().filter(is_named).collect();
     if let Some(part) = &flags.part {
@@ -109,7 +112,10 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
         }
     }
     if flags.is_list {
-        jobs.iter().for_each(|job| println!("{:<28} {:<9} {}", job.name, job.subject, job.about()));
+        for job in &jobs {
+            let note = if job.is_on_request { " (only with --job)" } else { "" };
+            println!("{:<28} {:<9} {}{note}", job.name, job.subject, job.about());
+        }
         return Ok(());
     }
     let (start, mut recorder) = (Instant::now(), Recorder::new(tier)?);

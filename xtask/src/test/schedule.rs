@@ -24,8 +24,6 @@ pub struct Needs {
     pub exclusive: Option<&'static str>,
     /// Jobs that must have passed before.
     pub after: Vec<&'static str>,
-    /// A job that must have ended before, with any result, if it is queued at all.
-    pub behind: Option<&'static str>,
 }
 
 /// What a machine has.
@@ -102,11 +100,7 @@ impl Schedule {
                 self.jobs[index].2 = State::Failed;
                 return Some(Step::Abandon(index));
             }
-            let is_ahead = |(name, _, state): &(String, Needs, State)| {
-                job.behind == Some(name) && matches!(state, State::Waiting | State::Running)
-            };
-            let is_ready = job.after.iter().all(|name| self.state(name) == State::Passed)
-                && !self.jobs.iter().any(is_ahead);
+            let is_ready = job.after.iter().all(|name| self.state(name) == State::Passed);
             let is_rival = |r: &Needs| {
                 job.is_alone || r.is_alone || job.exclusive.is_some() && r.exclusive == job.exclusive
             };
@@ -144,7 +138,6 @@ mod tests {
             is_alone: false,
             exclusive: None,
             after: Vec::new(),
-            behind: None,
         }
     }
 
@@ -199,15 +192,6 @@ mod tests {
         let mut s = schedule(&[guest(9), guest(8), job(1, 0.5)]);
         assert_eq!(steps(&mut s), [Start(0), Start(2)]);
         s.handle_end(0, true);
-        assert_eq!(steps(&mut s), [Start(1)]);
-    }
-
-    #[test]
-    fn a_job_behind_another_runs_though_that_has_failed_or_is_not_queued() {
-        let behind = |name| Needs { behind: Some(name), ..job(9, 0.1) };
-        let mut s = schedule(&[job(1, 0.1), behind("a"), behind("absent")]);
-        assert_eq!(steps(&mut s), [Start(2), Start(0)]);
-        s.handle_end(0, false);
         assert_eq!(steps(&mut s), [Start(1)]);
     }
 

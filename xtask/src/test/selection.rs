@@ -27,7 +27,7 @@ pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
     let numbers = part.split_once('/').and_then(|(n, m)| n.parse::<usize>().ok().zip(m.parse().ok()));
     let (number, count) = numbers.with_context(|| format!("--part {part}: not N/M, as in 2/3"))?;
     ensure!((1..=count).contains(&number) && count <= all.len(), "--part {part}: there is no such part");
-    let mut jobs: Vec<&Job> = all.iter().filter(|job| !job.is_preparation()).collect();
+    let mut jobs: Vec<&Job> = all.iter().filter(|job| !job.is_preparation() && !job.is_on_request).collect();
     jobs.sort_by_key(|job| Reverse(job.cost()));
     let mut parts = vec![(0, Vec::new()); count];
     for job in jobs {

@@ -1,17 +1,16 @@
-//! How each job has ended, and on which commit. A verdict holds until a change touches its job.
+//! How each job has ended, and on which commit. A verdict holds for a week: a release is one run of all
+//! jobs on a candidate. After a mend, the short tier runs again where it is touched, and of the slower jobs
+//! only those that failed, and those of the mended subject.
 //!
 //! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED_VERDICTS`],
 //! which can be committed, so that another machine goes on from there.
-
-mod mends;
 
 use super::changes::{Changes, Dependencies};
 use super::jobs::{Job, Tier};
 use super::queue::{Ending, Outcome};
 use crate::releases::SAVED_VERDICTS;
-use crate::{git, util};
+use crate::{git, page, util};
 use anyhow::Context;
-use mends::Mends;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
@@ -20,7 +19,8 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 const LOCAL: &str = "target/test/verdicts.tsv";
-const HEAD: &str = "# tier\tjob\tresult\tcommit\tended, Unix time\twall s\tCPU s";
+const HEAD: &str = "# tier\tjob\tresult\tcommit\tended, Unix time\twall s\tCPU s\tattempt\tmachine";
+const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// One run of a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,11 +32,15 @@ pub struct Verdict {
     ended: u64,
     wall_seconds: u64,
     cpu_seconds: u64,
+    /// One more than the failures right before it.
+    attempt: u32,
+    machine: String,
 }
 
 impl Verdict {
     fn parse(line: &str) -> Option<Verdict> {
-        let [tier, job, result, commit, ended, wall, cpu] = line.split('\t').collect::<Vec<_>>()[..] else {
+        let fields: Vec<&str> = line.split('\t').collect();
+        let [tier, job, result, commit, ended, wall, cpu, ref rest @ ..] = fields[..] else {
             return None;
         };
         Some(Verdict {
@@ -47,15 +51,22 @@ impl Verdict {
             ended: ended.parse().ok()?,
             wall_seconds: wall.parse().ok()?,
             cpu_seconds: cpu.parse().ok()?,
+            // Release 0.4 wrote neither.
+            attempt: rest.first().map_or(Some(1), |attempt| attempt.parse().ok())?,
+            machine: rest.get(1).copied().unwrap_or("unknown").to_owned(),
         })
     }
 }
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Verdict { tier, job, has_passed, commit, ended, wall_seconds, cpu_seconds } = self;
+        let Verdict { tier, job, has_passed, commit, ended, wall_seconds, cpu_seconds, attempt, machine } =
+            self;
         let result = if *has_passed { "passed" } else { "failed" };
-        write!(f, "{tier}\t{job}\t{result}\t{commit}\t{ended}\t{wall_seconds}\t{cpu_seconds}")
+        write!(
+            f,
+            "{tier}\t{job}\t{result}\t{commit}\t{ended}\t{wall_seconds}\t{cpu_seconds}\t{attempt}\t{machine}"
+        )
     }
 }
 
@@ -86,13 +97,19 @@ fn now() -> u64 {
 }
 
 /// The last verdict on a job, if it holds. `since` has what changed after its commit, if git knows that.
-fn judge(last: &Verdict, job: &Job, since: Option<&Changes>, now: u64) -> Result<(), Open> {
-    let (commit, age) = (last.commit.clone(), Duration::from_secs(now.saturating_sub(last.ended)));
+fn judge(last: &Verdict, tier: Tier, job: &Job, since: Option<&Changes>, now: u64) -> Result<(), Open> {
+    let commit = last.commit.clone();
+    let age = Duration::from_secs(now.saturating_sub(last.ended));
+    let must_run_again = |changes: &Changes| match tier {
+        Tier::Short => changes.touch(&job.inputs),
+        Tier::Long | Tier::Gate => changes.mend(job.subject, &job.inputs),
+    };
+
     match since {
         _ if !last.has_passed => Err(Open::Failed(commit)),
         None => Err(Open::UnknownCommit(commit)),
-        Some(changes) if changes.touch(&job.inputs) => Err(Open::Touched(commit)),
-        Some(_) if job.verdict_lifetime.is_some_and(|lifetime| age > lifetime) => Err(Open::Expired),
+        Some(changes) if must_run_again(changes) => Err(Open::Touched(commit)),
+        Some(_) if age > LIFETIME => Err(Open::Expired),
         Some(_) => Ok(()),
     }
 }
@@ -102,58 +119,42 @@ fn last<'a>(all: &'a [Verdict], tier: Tier, job: &str) -> Option<&'a Verdict> {
     all.iter().filter(|v| v.tier == tier.name() && v.job == job).max_by_key(|v| v.ended)
 }
 
-/// What has changed after a commit.
-struct Since {
-    all: Changes,
-    mends: Mends,
-    without_mends: Changes,
+/// The number of a job's next run: it counts the failures since its last pass.
+fn next_attempt(all: &[Verdict], tier: Tier, job: &str) -> u32 {
+    last(all, tier, job).filter(|verdict| !verdict.has_passed).map_or(1, |failure| failure.attempt + 1)
 }
 
-impl Since {
-    fn read(dependencies: &Dependencies, commit: &str) -> anyhow::Result<Since> {
-        let mends = Mends::since(commit)?;
-        let without_mends = dependencies.since_but_for(commit, &mends.files)?;
-        Ok(Since { all: dependencies.since(commit)?, mends, without_mends })
+/// The saved verdicts, and those of this checkout.
+fn read_all() -> anyhow::Result<Vec<Verdict>> {
+    let mut all = Vec::new();
+    for file in [SAVED_VERDICTS, LOCAL] {
+        let text = fs::read_to_string(util::root().join(file)).unwrap_or_default();
+        for line in text.lines().filter(|line| !line.starts_with('#')) {
+            all.push(Verdict::parse(line).with_context(|| format!("{file} has the line {line:?}"))?);
+        }
     }
-
-    /// The changes that count for a job. The short tier is cheap, so it takes nobody's word.
-    fn counting(&self, tier: Tier, job: &str) -> &Changes {
-        if tier == Tier::Short || self.mends.name(job) { &self.all } else { &self.without_mends }
-    }
+    Ok(all)
 }
 
 /// The verdicts of earlier runs.
 pub struct Verdicts {
     all: Vec<Verdict>,
     dependencies: Dependencies,
-    since: BTreeMap<String, Option<Since>>,
+    /// What has changed after each commit, if git knows it.
+    since: BTreeMap<String, Option<Changes>>,
 }
 
 impl Verdicts {
-    /// Reads the saved ones, and those of this checkout.
     pub fn read() -> anyhow::Result<Verdicts> {
-        let mut all = Vec::new();
-        for file in [SAVED_VERDICTS, LOCAL] {
-            let text = fs::read_to_string(util::root().join(file)).unwrap_or_default();
-            for line in text.lines().filter(|line| !line.starts_with('#')) {
-                all.push(Verdict::parse(line).with_context(|| format!("{file} has the line {line:?}"))?);
-            }
-        }
-        Ok(Verdicts { all, dependencies: Dependencies::read()?, since: BTreeMap::new() })
+        Ok(Verdicts { all: read_all()?, dependencies: Dependencies::read()?, since: BTreeMap::new() })
     }
 
     /// The verdict by which a job has passed on the code of the work tree.
     pub fn holding(&mut self, tier: Tier, job: &Job) -> Result<Verdict, Open> {
         let last = last(&self.all, tier, &job.name).ok_or(Open::NeverRan)?;
         let since = self.since.entry(last.commit.clone());
-        let since = since.or_insert_with(|| Since::read(&self.dependencies, &last.commit).ok());
-        let changes = since.as_ref().map(|since| since.counting(tier, &job.name));
-        judge(last, job, changes, now()).map(|()| last.clone())
-    }
-
-    /// Whether a verdict holds only because a mend's trailer leaves its job out.
-    pub fn predates_a_mend(&self, verdict: &Verdict, job: &Job) -> bool {
-        self.since.get(&verdict.commit).and_then(Option::as_ref).is_some_and(|s| s.all.touch(&job.inputs))
+        let changes = since.or_insert_with(|| self.dependencies.since(&last.commit).ok());
+        judge(last, tier, job, changes.as_ref(), now()).map(|()| last.clone())
     }
 }
 
@@ -167,6 +168,8 @@ pub fn write(path: &Path, verdicts: &[Verdict]) -> anyhow::Result<()> {
 pub struct Recorder {
     tier: Tier,
     commit: String,
+    machine: String,
+    earlier: Vec<Verdict>,
     dependencies: Dependencies,
     /// All files that differed from the commit at some time of the run.
     edited: Vec<String>,
@@ -177,9 +180,15 @@ pub struct Recorder {
 impl Recorder {
     /// For a run that starts now.
     pub fn new(tier: Tier) -> anyhow::Result<Recorder> {
-        let (commit, dependencies) = (git::head()?, Dependencies::read()?);
-        let mut recorder =
-            Recorder { tier, commit, dependencies, edited: Vec::new(), changes: Changes::default() };
+        let mut recorder = Recorder {
+            tier,
+            commit: git::head()?,
+            machine: page::machine(),
+            earlier: read_all()?,
+            dependencies: Dependencies::read()?,
+            edited: Vec::new(),
+            changes: Changes::default(),
+        };
         recorder.note_edits()?;
         Ok(recorder)
     }
@@ -208,6 +217,8 @@ impl Recorder {
             ended: now(),
             wall_seconds: outcome.wall.as_secs(),
             cpu_seconds: outcome.cpu.as_secs(),
+            attempt: next_attempt(&self.earlier, self.tier, &job.name),
+            machine: self.machine.clone(),
         };
         let mut file = fs::OpenOptions::new().create(true).append(true).open(util::root().join(LOCAL))?;
         Ok(file.write_all(format!("{verdict}\n").as_bytes())?)
@@ -220,7 +231,7 @@ mod tests {
     use crate::test::jobs;
 
     fn verdict(line: &str) -> Verdict {
-        let line = line.replace(' ', "\t");
+        let line = format!("{line} 1 here").replace(' ', "\t");
         let verdict = Verdict::parse(&line).unwrap();
         assert_eq!(verdict.to_string(), line);
         verdict
@@ -240,30 +251,39 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_holds_only_while_nothing_touches_its_job() {
+    fn attempts_count_from_the_last_pass() {
+        let all = ["long sim failed b 20 1 1", "long fuzz passed a 10 1 1"].map(verdict);
+        assert_eq!(["sim", "fuzz", "guest"].map(|job| next_attempt(&all, Tier::Long, job)), [2, 1, 1]);
+    }
+
+    #[test]
+    fn a_mend_reopens_the_short_tier_and_the_slow_jobs_of_its_subject() {
         let dependencies = Dependencies::read().unwrap();
-        let changed = |path: &str| dependencies.of(&[path.to_owned()]);
-        let (sim, passed) = (job(Tier::Long, "sim"), verdict("long sim passed a 10 1 1"));
-        let (page, pg) = (changed("docs/README.md"), changed("crates/osd/pg/src/lib.rs"));
-        assert_eq!(judge(&passed, &sim, Some(&page), u64::MAX), Ok(()));
-        assert_eq!(judge(&passed, &sim, Some(&pg), 10), Err(Open::Touched("a".into())));
-        assert_eq!(judge(&passed, &sim, None, 10), Err(Open::UnknownCommit("a".into())));
-        let failed = verdict("long sim failed a 10 1 1");
-        assert_eq!(judge(&failed, &sim, Some(&page), 10), Err(Open::Failed("a".into())));
+        let passed = verdict("any job passed a 10 1 1");
+        let holds = |tier, name, path: &str| {
+            let changes = dependencies.of(&["Cargo.toml".to_owned(), path.to_owned()]);
+            judge(&passed, tier, &job(tier, name), Some(&changes), 10).is_ok()
+        };
+
+        const PG: &str = "crates/osd/pg/src/lib.rs";
+        assert!(!holds(Tier::Short, "torture-cloud", PG));
+        assert!(!holds(Tier::Long, "torture", PG));
+        assert!(holds(Tier::Long, "torture-cloud", PG));
+        assert!(!holds(Tier::Long, "torture-cloud", "xtask/src/torture.rs"));
+        assert!(holds(Tier::Gate, "advisories", PG));
+        assert!(!holds(Tier::Gate, "advisories", "Cargo.lock"));
     }
 
     #[test]
-    fn a_trailer_spares_no_job_of_the_short_tier() {
-        let all = Dependencies::read().unwrap().of(&["crates/osd/pg/src/lib.rs".to_owned()]);
-        let since = Since { all, mends: Mends::default(), without_mends: Changes::default() };
-        let is_touched = |tier| since.counting(tier, "sim").touch(&job(tier, "sim").inputs);
-        assert_eq!(Tier::ALL.map(is_touched), [true, false, false]);
-    }
+    fn only_a_pass_of_this_week_on_a_known_commit_holds() {
+        let sim = job(Tier::Long, "sim");
+        let passed = verdict("long sim passed a 0 1 1");
+        let failed = verdict("long sim failed a 0 1 1");
+        let nothing = Changes::default();
 
-    #[test]
-    fn a_look_at_the_advisories_expires() {
-        let (advisories, passed) = (job(Tier::Gate, "advisories"), verdict("gate advisories passed a 0 1 1"));
-        let after = |days: u64| judge(&passed, &advisories, Some(&Changes::default()), days * 86_400);
+        let after = |days: u64| judge(&passed, Tier::Long, &sim, Some(&nothing), days * 86_400);
         assert_eq!([after(7), after(8)], [Ok(()), Err(Open::Expired)]);
+        assert_eq!(judge(&passed, Tier::Long, &sim, None, 0), Err(Open::UnknownCommit("a".into())));
+        assert_eq!(judge(&failed, Tier::Long, &sim, Some(&nothing), 0), Err(Open::Failed("a".into())));
     }
 }

@@ -3,7 +3,6 @@
 use super::job::{Job, PROGRAM, Tier, build, build_dev, build_dist, packages, seeds};
 use crate::{releases, util};
 use anyhow::Context;
-use std::time::Duration;
 
 /// Name, subjects, flags, seconds, and the stems of the files in [`BENCH_FOLDERS`] that no other one runs.
 type Bench = (&'static str, &'static str, &'static str, u32, &'static [&'static str]);
@@ -45,14 +44,14 @@ fn bench(&(name, subjects, flags, seconds, _): &Bench) -> anyhow::Result<Job> {
 
 pub fn jobs() -> anyhow::Result<Vec<Job>> {
     let last = releases::find("last")?.context("there is no release")?;
-    let mut advisories = Job::new("advisories", "", "xtask check --advisories", 300, 1.0)
+    let advisories = Job::new("advisories", "", "xtask check --advisories", 300, 1.0)
         .reading("Cargo.lock")
         .reading("xtask/src/check/advisories.rs");
-    advisories.verdict_lifetime = Some(Duration::from_secs(7 * 24 * 3600));
     // With the long tier's, these make 2,000 seeds.
     let more_seeds = |name, flags: &str, seconds| {
         seeds(name, "osd", "testing/sim", &format!("xtask sim {flags}--start 501 --seeds 1500"), seconds)
             .built()
+            .on_request()
     };
     let mut jobs = vec![
         packages(),
@@ -63,7 +62,11 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         more_seeds("sim", "", 1500),
         more_seeds("sim-erasure", "--erasure ", 2700),
         bench(&BESIDE_LAST)?.args(&["--baseline", &last.number]).after(&["build-baseline"]),
-        bench(&SHORT_TIER)?.of_crates("").reading("tests/clients").reading(&Tier::Short.source()),
+        bench(&SHORT_TIER)?
+            .of_crates("")
+            .reading("tests/clients")
+            .reading(&Tier::Short.source())
+            .on_request(),
         Job::new("soak", "tools", "xtask soak", 4000, 2.0)
             .running(PROGRAM)
             .reading("tests/deploy/stories/soak.py")
@@ -73,7 +76,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
             .alone(),
     ];
     for row in BENCHES {
-        jobs.push(bench(row)?);
+        jobs.push(bench(row)?.on_request());
     }
     Ok(jobs)
 }

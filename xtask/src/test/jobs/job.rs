@@ -13,7 +13,7 @@ pub enum Tier {
     Short,
     /// The shipped build, stock daemons, power cuts, many seeds, and the long forms.
     Long,
-    /// What else a release needs: benchmarks, the soak, more seeds, and the advisories, from the internet.
+    /// What else a release needs: the soak, the advisories, and a benchmark beside the last release.
     Gate,
 }
 
@@ -40,8 +40,8 @@ pub struct Job {
     pub subject: &'static str,
     /// All that its result depends on. Nothing for a job that only prepares.
     pub inputs: Vec<Input>,
-    /// How long a pass counts, if the result depends on the world outside.
-    pub verdict_lifetime: Option<Duration>,
+    /// Whether it runs only when `--job` names it. A release does not wait for it.
+    pub is_on_request: bool,
     /// Program and arguments. `xtask` is this program.
     pub command: Vec<String>,
     /// Its environment beside ours.
@@ -70,7 +70,6 @@ impl Job {
             is_alone: false,
             exclusive: None,
             after: vec![],
-            behind: None,
         };
         let command = line.split(' ').map(str::to_owned).collect();
         let limit = Duration::from_secs(900 + 5 * u64::from(seconds));
@@ -78,7 +77,7 @@ impl Job {
             name: name.to_owned(),
             subject,
             inputs: Vec::new(),
-            verdict_lifetime: None,
+            is_on_request: false,
             command,
             env: Vec::new(),
             needs,
@@ -160,8 +159,8 @@ impl Job {
         self
     }
 
-    pub(super) fn behind(mut self, name: &'static str) -> Job {
-        self.needs.behind = Some(name);
+    pub(super) fn on_request(mut self) -> Job {
+        self.is_on_request = true;
         self
     }
 

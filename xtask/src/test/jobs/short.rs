@@ -27,12 +27,10 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
     let mut jobs = vec![
         packages(),
         build_dev(),
-        Job::new("lint", "", "xtask check --no-clippy", 15, 0.8).after(&["packages"]).of_tree(),
-        build("clippy", "xtask check --clippy", 120).after(&["build"]).of_crates(""),
-        // The unit tests follow it, and would wait for the lock that clippy holds.
-        build("build-tests", "cargo test --workspace --locked --tests --no-run", 150)
-            .after(&["build"])
-            .behind("clippy"),
+        // `cargo xtask check` is these two.
+        Job::new("lint", "", "xtask check --no-clippy", 15, 0.8).after(&["packages"]).of_tree().on_request(),
+        build("clippy", "xtask check --clippy", 120).after(&["build"]).of_crates("").on_request(),
+        build("build-tests", "cargo test --workspace --locked --tests --no-run", 150).after(&["build"]),
         Job::new("demo", "cloud", "xtask demo", 70, 0.7).running("cloud host").built().with_guests(),
         seeds("sim", "osd", "testing/sim", "xtask sim --seeds 8 --threads 1", 20).built(),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 15", 6).built(),
