@@ -54,7 +54,7 @@ pub struct Resource<T> {
 }
 
 /// The settings of one kind of [`Resource`].
-pub trait Settings: Serialize + DeserializeOwned + Clone + PartialEq {
+pub trait Settings: Serialize + DeserializeOwned + Clone + PartialEq + 'static {
     /// As [`Row::PREFIX`].
     const PREFIX: &'static str;
     fn table(all: &Tables) -> &crate::table::Table<Resource<Self>>;

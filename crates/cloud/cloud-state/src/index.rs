@@ -62,15 +62,18 @@ impl Entry {
     }
 }
 
+/// Entries by their encoded keys.
+pub(crate) type EntryMap = BTreeMap<Vec<u8>, Entry>;
+
 /// The index entries of one record.
 #[derive(Debug)]
-pub struct Entries<R>(BTreeMap<Vec<u8>, Entry>, PhantomData<R>);
+pub struct Entries<R>(EntryMap, PhantomData<R>);
 
 impl<R> Entries<R> {
-    pub(crate) fn of(row: Option<&R>, index: fn(&R, &mut Entries<R>)) -> Entries<R> {
+    pub(crate) fn of(row: &R, index: fn(&R, &mut Entries<R>)) -> EntryMap {
         let mut entries = Entries(BTreeMap::new(), PhantomData);
-        row.inspect(|row| index(row, &mut entries));
-        entries
+        index(row, &mut entries);
+        entries.0
     }
     /// Puts the record under a key.
     pub fn add(&mut self, key: impl IndexKey<R>) -> &mut Entry {
@@ -107,13 +110,13 @@ impl Index {
         bucket.map_or_else(Totals::default, |b| Totals { count: b.positions.size(), amounts: b.amounts })
     }
     /// A record changes. Entries that stay the same cost nothing.
-    pub(crate) fn update<R>(&mut self, row: &Rc<str>, old: Entries<R>, new: Entries<R>) {
-        for (key, entry) in old.0.iter().filter(|(key, entry)| new.0.get(*key) != Some(entry)) {
+    pub(crate) fn update(&mut self, row: &Rc<str>, old: EntryMap, new: EntryMap) {
+        for (key, entry) in old.iter().filter(|(key, entry)| new.get(*key) != Some(entry)) {
             self.edit(key, entry.amounts.map(u64::wrapping_neg), |all| {
                 all.remove_mut(&(entry.rank, row.clone()));
             });
         }
-        for (key, entry) in new.0.iter().filter(|(key, entry)| old.0.get(*key) != Some(entry)) {
+        for (key, entry) in new.iter().filter(|(key, entry)| old.get(*key) != Some(entry)) {
             self.edit(key, entry.amounts, |all| all.insert_mut((entry.rank, row.clone())));
         }
     }

@@ -26,6 +26,7 @@ mod lookup;
 pub mod members;
 pub mod metrics;
 pub mod network;
+mod records;
 pub mod rights;
 pub mod secrets;
 pub mod service;

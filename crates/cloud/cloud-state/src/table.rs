@@ -6,25 +6,25 @@
 //! at every member by [`Table::commit`].
 
 use crate::feed::Generations;
-use crate::index::{Entries, Index, IndexKey, Position, Positions, Totals};
-use crate::lookup::Lookup;
+use crate::index::{Entries, IndexKey, Positions, Totals};
+use crate::records::{self, Records, Schema};
 use crate::vault::Vault;
 use levels::CloudLevel;
 use replica::{Batch, Stored};
-use rpds::RedBlackTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::cell::Cell;
+use std::any::Any;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::ops::Bound::{Excluded, Unbounded};
+use std::fmt;
 use std::rc::Rc;
 
 /// A record. Its form in the store is JSON, from the second version on behind `v2 `, `v3 ` and so on.
 ///
 /// An older program drops fields that it does not know, and panics at an unknown variant of an enum. So each
 /// change of the form is a [`Migration`].
-pub trait Row: Serialize + DeserializeOwned {
+pub trait Row: Serialize + DeserializeOwned + 'static {
     /// Where the records lie in the store: `identity/user/`.
     const PREFIX: &'static str;
     /// The format level that brings this table. No record may be put before it is in use.
@@ -55,76 +55,75 @@ pub struct Migration {
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Walk {
     /// The prefixes of the tables behind it.
-    done: BTreeSet<String>,
+    pub(crate) done: BTreeSet<String>,
     /// The prefix of the table that it is in, and its last key there.
-    last: Option<(String, String)>,
+    pub(crate) last: Option<(String, String)>,
 }
 
 /// Records in some order.
 pub type Rows<'a, R> = Box<dyn Iterator<Item = &'a R> + 'a>;
 
 /// The records of one kind, by their keys and by their indexes.
-#[derive(Debug)]
 pub struct Table<R> {
-    rows: Lookup<Rc<str>, R>,
-    /// The keys of `rows`, in order.
-    keys: RedBlackTreeSet<Rc<str>>,
-    index: Index,
-    /// Keys that no batch holds yet.
-    changed: RedBlackTreeSet<Rc<str>>,
-    /// Shared by all copies.
-    visits: Rc<Cell<u64>>,
+    records: Records,
+    /// Always [`downcast`]. As a field it spares all code that only reads the bound `R: 'static`.
+    typed: fn(&dyn Any) -> &R,
+}
+
+fn downcast<R: 'static>(record: &dyn Any) -> &R {
+    record.downcast_ref().expect("a table holds one type")
 }
 
 impl<R> Clone for Table<R> {
     fn clone(&self) -> Self {
-        Table {
-            rows: self.rows.clone(),
-            keys: self.keys.clone(),
-            index: self.index.clone(),
-            changed: self.changed.clone(),
-            visits: self.visits.clone(),
-        }
+        Table { records: self.records.clone(), typed: self.typed }
     }
 }
-impl<R> Default for Table<R> {
+
+impl<R: 'static> Default for Table<R> {
     fn default() -> Self {
-        let (rows, keys, index, changed, visits) = Default::default();
-        Table { rows, keys, index, changed, visits }
+        Table { records: Records::default(), typed: downcast }
+    }
+}
+
+impl<R: fmt::Debug> fmt::Debug for Table<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let records = self.records.keys.iter().filter_map(|key| self.records.peek(key));
+        f.debug_list().entries(records.map(self.typed)).finish()
     }
 }
 
 impl<R> Table<R> {
+    fn rows<'a>(&self, records: records::Iter<'a>) -> Rows<'a, R> {
+        Box::new(records.map(self.typed))
+    }
     /// How many records were read from this table and its copies. Tests of cost count these, not time.
     pub fn visits(&self) -> u64 {
-        self.visits.get()
+        self.records.visits.get()
     }
     /// A record.
     pub fn get(&self, key: &str) -> Option<&R> {
-        self.rows.get(key).inspect(|_| self.visits.set(self.visits.get() + 1))
+        self.records.get(key).map(self.typed)
     }
     /// All records, by their keys.
     pub fn iter(&self) -> impl Iterator<Item = &R> {
-        self.keys.iter().filter_map(|key| self.get(key))
+        self.starting("")
     }
     /// The records whose keys begin so.
     pub fn starting<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
-        let prefix = Rc::<str>::from(prefix);
-        let keys = self.keys.range::<Rc<str>, _>(prefix.clone()..);
-        keys.take_while(move |key| key.starts_with(&*prefix)).filter_map(|key| self.get(key))
+        self.records.starting(prefix).map(self.typed)
     }
     /// The records under an index key, by their ranks and then by their keys.
     pub fn by(&self, key: impl IndexKey<R>) -> Rows<'_, R> {
-        let positions = self.index.positions(&key).into_iter().flatten();
-        Box::new(positions.filter_map(|(_, key)| self.get(key)))
+        self.rows(self.records.at(self.records.index.positions(&key)))
     }
     /// The count and the sums of the records under an index key. It reads none of them.
     pub fn totals(&self, key: impl IndexKey<R>) -> Totals {
-        self.index.totals(&key)
+        self.records.index.totals(&key)
     }
     /// The records under any of these index keys.
     pub fn select<K: IndexKey<R>>(&self, keys: impl IntoIterator<Item = K>) -> Selection<'_, R> {
-        let sets = keys.into_iter().filter_map(|key| self.index.positions(&key));
+        let sets = keys.into_iter().filter_map(|key| self.records.index.positions(&key));
         Selection { table: self, sets: Some(sets.collect()) }
     }
     /// All records, each with rank 0.
@@ -133,11 +132,11 @@ impl<R> Table<R> {
     }
     /// How many.
     pub fn len(&self) -> usize {
-        self.keys.size()
+        self.records.keys.size()
     }
     /// True without records.
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
+        self.records.keys.is_empty()
     }
 }
 
@@ -149,13 +148,6 @@ pub struct Selection<'a, R> {
     sets: Option<Vec<&'a Positions>>,
 }
 
-fn directed<'a, T>(
-    items: impl DoubleEndedIterator<Item = T> + 'a,
-    ascending: bool,
-) -> Box<dyn Iterator<Item = T> + 'a> {
-    if ascending { Box::new(items) } else { Box::new(items.rev()) }
-}
-
 impl<'a, R> Selection<'a, R> {
     /// The table that it is of.
     pub fn table(&self) -> &'a Table<R> {
@@ -164,66 +156,30 @@ impl<'a, R> Selection<'a, R> {
     /// True if it has a record of this rank and key.
     pub fn contains(&self, rank: u64, key: &str) -> bool {
         match &self.sets {
-            None => self.table.keys.contains(key),
+            None => self.table.records.keys.contains(key),
             Some(sets) => sets.iter().any(|set| set.contains(&(rank, key.into()))),
         }
     }
     /// The records behind a rank and key, or all. The cost is that of the records that are taken.
     pub fn seek(&self, after: Option<(u64, &str)>, ascending: bool) -> Rows<'a, R> {
-        let table = self.table;
-        let start = after.map_or(Unbounded, |(rank, key)| Excluded((rank, Rc::<str>::from(key))));
-        let (low, high) = if ascending { (start, Unbounded) } else { (Unbounded, start) };
-        let Some(sets) = &self.sets else {
-            let keys = table.keys.range::<Rc<str>, _>((low.map(|p| p.1), high.map(|p| p.1)));
-            return Box::new(directed(keys, ascending).filter_map(|key| table.get(key)));
-        };
-        let run = |set: &'a Positions| directed(set.range((low.clone(), high.clone())), ascending).peekable();
-        let mut runs: Vec<_> = sets.iter().copied().map(run).collect();
-        Box::new(std::iter::from_fn(move || {
-            let heads = runs.iter_mut().filter_map(|run| run.peek().copied());
-            let next: &Position = if ascending { heads.min() } else { heads.max() }?;
-            for run in &mut runs {
-                run.next_if(|head| *head == next);
-            }
-            table.get(&next.1)
-        }))
+        self.table.rows(self.table.records.seek(self.sets.as_deref(), after, ascending))
     }
 }
 
 impl<R: Row> Table<R> {
-    /// Gives a key its record, or takes it away. Returns the key as the table shares it.
-    fn set(&mut self, key: &str, row: Option<R>) -> Rc<str> {
-        let old = self.rows.get(key);
-        let key = self.keys.get(key).map_or_else(|| key.into(), Rc::clone);
-        self.index.update(&key, Entries::of(old, R::index), Entries::of(row.as_ref(), R::index));
-        match row {
-            Some(row) => {
-                if old.is_none() {
-                    self.keys.insert_mut(key.clone());
-                }
-                self.rows.insert(key.clone(), row);
-            }
-            None => {
-                self.keys.remove_mut(&key);
-                self.rows.remove(&key);
-            }
-        }
-        key
-    }
+    const SCHEMA: Schema = Schema {
+        prefix: R::PREFIX,
+        index: |record| Entries::of(downcast(record), R::index),
+        decode: |text| Ok(Rc::new(decode::<R>(text)?)),
+    };
 
     /// Stores a record, in the place of one with its key.
     pub fn put(&mut self, row: R) {
-        let key = self.set(&row.key(), Some(row));
-        self.changed.insert_mut(key);
+        self.records.put(&Self::SCHEMA, &row.key(), Rc::new(row));
     }
     /// Removes a record; false when there is none.
     pub fn remove(&mut self, key: &str) -> bool {
-        let was = self.rows.get(key).is_some();
-        if was {
-            let key = self.set(key, None);
-            self.changed.insert_mut(key);
-        }
-        was
+        self.records.remove(&Self::SCHEMA, key)
     }
     /// Removes the records under an index key.
     pub fn remove_by(&mut self, key: impl IndexKey<R>) {
@@ -239,48 +195,25 @@ impl<R: Row> Table<R> {
         }
     }
 
-    /// Has the next records of a walk staged as they are, and takes their number from `room`.
-    pub fn restage(&mut self, walk: &mut Walk, room: &mut usize) {
-        if *room == 0 || walk.done.contains(R::PREFIX) {
-            return;
-        }
-        let last = walk.last.take().filter(|(prefix, _)| prefix == R::PREFIX);
-        let start = last.map_or(Unbounded, |(_, key)| Excluded(Rc::<str>::from(key)));
-        for key in self.keys.range::<Rc<str>, _>((start, Unbounded)) {
-            self.changed.insert_mut(key.clone());
-            *room -= 1;
-            if *room == 0 {
-                walk.last = Some((R::PREFIX.to_owned(), key.to_string()));
-                return;
-            }
-        }
-        walk.done.insert(R::PREFIX.to_owned());
+    /// Has the next records of a walk staged as they are, and takes their number from `budget`.
+    pub fn restage(&mut self, walk: &mut Walk, budget: &mut usize) {
+        self.records.restage(R::PREFIX, walk, budget);
     }
 
     /// True when no batch holds what was changed.
     pub fn is_changed(&self) -> bool {
-        !self.changed.is_empty()
+        !self.records.changed.is_empty()
     }
     /// The keys of the records that were put or removed since the last batch.
     pub fn changed_keys(&self) -> impl Iterator<Item = &str> {
-        self.changed.iter().map(|key| &**key)
+        self.records.changed.iter().map(|key| &**key)
     }
     /// Moves what was changed into a batch, in the form that `level` has.
     ///
     /// # Panics
     /// For a record that `level` cannot hold: its handler did not check the level.
     pub fn stage(&mut self, vault: &Vault, level: CloudLevel, batch: &mut Batch) {
-        for key in self.changed.iter() {
-            let place = format!("{}{key}", R::PREFIX);
-            match self.rows.get(key) {
-                Some(row) => {
-                    let sealed = vault.seal(&place, &encode(row, level));
-                    batch.put(place, sealed);
-                }
-                None => batch.delete(place),
-            }
-        }
-        self.changed = RedBlackTreeSet::new();
+        self.records.stage(R::PREFIX, &|record| encode::<R>(downcast(record), level), vault, batch);
     }
     /// Takes over what a committed batch says.
     ///
@@ -288,62 +221,65 @@ impl<R: Row> Table<R> {
     /// For a record that does not open: this member has another key than the one that wrote it, or a part of
     /// the state is broken. To go on without the record would lose it for good.
     pub fn commit(&mut self, vault: &Vault, batch: &Batch) {
-        for (place, value) in batch.changes.range(R::PREFIX.to_owned()..) {
-            let Some(key) = place.strip_prefix(R::PREFIX) else { break };
-            self.set(key, value.as_ref().map(|sealed| read(vault, place, sealed)));
-        }
+        self.records.commit(&Self::SCHEMA, vault, batch);
     }
     /// Adds the records that a batch names to their topics; without a batch all.
     pub fn topics(&self, batch: Option<&Batch>, generations: &mut Generations) {
-        let Some(batch) = batch else { return self.iter().for_each(|row| row.topics(generations)) };
-        let keys =
-            batch.changes.range(R::PREFIX.to_owned()..).map_while(|(place, _)| place.strip_prefix(R::PREFIX));
-        keys.filter_map(|key| self.get(key)).for_each(|row| row.topics(generations));
+        for record in self.records.named_by(R::PREFIX, batch) {
+            downcast::<R>(record).topics(generations);
+        }
     }
     /// Takes the table out of all keys of the store. Panics as [`Table::commit`] does.
     pub fn take(vault: &Vault, keys: &mut Stored) -> Table<R> {
         let mut table = Table::default();
-        for (key, sealed) in replica::take(keys, R::PREFIX) {
-            table.set(&key, Some(read(vault, &format!("{}{key}", R::PREFIX), &sealed)));
-        }
+        table.records.load(&Self::SCHEMA, vault, keys);
         table
     }
 }
 
 fn encode<R: Row>(row: &R, level: CloudLevel) -> Vec<u8> {
     assert!(R::SINCE <= level, "{} is written at format level {level}", R::PREFIX);
-    let (done, ahead) = R::MIGRATIONS.split_at(R::MIGRATIONS.partition_point(|m| m.level <= level));
+    let json = serde_json::to_vec(row).expect("a record is JSON");
+    downgrade(R::PREFIX, json, R::MIGRATIONS, level)
+}
+
+/// Turns a record's JSON into the stored form of the version that `level` has.
+fn downgrade(prefix: &str, json: Vec<u8>, migrations: &[Migration], level: CloudLevel) -> Vec<u8> {
+    let (done, ahead) = migrations.split_at(migrations.partition_point(|m| m.level <= level));
     let mut text = if done.is_empty() { Vec::new() } else { format!("v{} ", done.len() + 1).into_bytes() };
     if ahead.is_empty() {
-        serde_json::to_writer(&mut text, row).expect("a record is JSON");
+        text.extend(json);
         return text;
     }
-    let whole = serde_json::to_value(row).expect("a record is JSON");
+
+    let whole: Value = serde_json::from_slice(&json).expect("a record is JSON");
     let mut value = whole.clone();
     ahead.iter().rev().for_each(|m| (m.down)(&mut value));
     text.extend(value.to_string().bytes());
+
     ahead.iter().for_each(|m| (m.up)(&mut value));
-    assert!(value == whole, "a record of {} does not fit format level {level}", R::PREFIX);
+    assert!(value == whole, "a record of {prefix} does not fit format level {level}");
     text
 }
 
 fn decode<R: Row>(text: &[u8]) -> Result<R, String> {
-    let text = str::from_utf8(text).map_err(|e| e.to_string())?;
-    let (version, json) = text.strip_prefix('v').and_then(|t| t.split_once(' ')).unwrap_or(("1", text));
-    let steps = version.parse::<usize>().ok().and_then(|v| R::MIGRATIONS.get(v.checked_sub(1)?..));
-    let row = match steps.ok_or_else(|| format!("this program does not read its version {version}"))? {
-        [] => serde_json::from_str(json),
-        steps => serde_json::from_str(json).and_then(|mut value| {
-            steps.iter().for_each(|m| (m.up)(&mut value));
-            serde_json::from_value(value)
-        }),
-    };
-    row.map_err(|e| e.to_string())
+    serde_json::from_str(&upgrade(text, R::MIGRATIONS)?).map_err(|e| e.to_string())
 }
 
-fn read<R: Row>(vault: &Vault, place: &str, sealed: &[u8]) -> R {
-    let text = vault.open(place, sealed).unwrap_or_else(|| panic!("the cloud's key does not open {place}"));
-    decode(&text).unwrap_or_else(|e| panic!("{place} is no such record: {e}"))
+/// Turns a stored record of any version into the JSON of the newest. Going through text keeps each row to one
+/// deserializer.
+fn upgrade<'a>(text: &'a [u8], migrations: &[Migration]) -> Result<Cow<'a, str>, String> {
+    let text = str::from_utf8(text).map_err(|e| e.to_string())?;
+    let (version, json) = text.strip_prefix('v').and_then(|t| t.split_once(' ')).unwrap_or(("1", text));
+    let steps = version.parse::<usize>().ok().and_then(|v| migrations.get(v.checked_sub(1)?..));
+    let steps = steps.ok_or_else(|| format!("this program does not read its version {version}"))?;
+    if steps.is_empty() {
+        return Ok(Cow::Borrowed(json));
+    }
+
+    let mut value: Value = serde_json::from_str(json).map_err(|e| e.to_string())?;
+    steps.iter().for_each(|m| (m.up)(&mut value));
+    Ok(Cow::Owned(value.to_string()))
 }
 
 /// Declares a service's tables as one value, `name: Row` for each.
@@ -366,8 +302,8 @@ macro_rules! tables {
                 $(self.$field.topics(batch, all);)*
             }
             /// Has the next records of a walk staged as they are.
-            pub fn restage(&mut self, walk: &mut $crate::table::Walk, room: &mut usize) {
-                $(self.$field.restage(walk, room);)*
+            pub fn restage(&mut self, walk: &mut $crate::table::Walk, budget: &mut usize) {
+                $(self.$field.restage(walk, budget);)*
             }
             /// How many records were read.
             pub fn visits(&self) -> u64 {
