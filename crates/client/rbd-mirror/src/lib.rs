@@ -103,7 +103,11 @@ async fn follow_pools(local: &Local, job: &Job, tasks: &mut BTreeMap<PoolId, Joi
 }
 
 /// Runs until it is told to end. A kill spoils nothing.
-pub async fn run(args: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(args: Args) -> anyhow::Result<()> {
     let conf = args.conf()?;
     let mut service =
         runtime::Service::start(&conf.config(), args.log_file.as_deref(), args.pid_file.as_deref())?;

@@ -13,8 +13,12 @@ pub use args::Args;
 use args::Command;
 pub use secrets::generate as new_secret;
 
-/// Runs `loligo iscsi`, inside a tokio `LocalSet`.
-pub async fn run(args: Args) -> anyhow::Result<()> {
+/// Runs `loligo iscsi`.
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(args: Args) -> anyhow::Result<()> {
     let cluster = args.cluster;
     match args.command {
         Command::Serve(serve) => serve::run(&cluster, &serve).await,

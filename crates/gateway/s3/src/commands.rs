@@ -8,8 +8,12 @@ use runtime::say;
 use s3_store::Report;
 use std::io::IsTerminal;
 
-/// Runs `loligo s3`, inside a tokio `LocalSet`.
-pub async fn run(Args { cluster, command }: Args) -> anyhow::Result<()> {
+/// Runs `loligo s3`.
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { cluster, command }: Args) -> anyhow::Result<()> {
     match command {
         Command::Serve(args) => serve::run(cluster, args).await,
         Command::Init { data_pool, master_key } => {

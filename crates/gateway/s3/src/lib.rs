@@ -15,6 +15,6 @@ mod session;
 pub use adapter::respond;
 pub use args::{Args, Cluster};
 pub use cluster::GATEWAY_USER;
-pub use commands::run;
+pub use commands::main;
 pub use radosgw_admin::radosgw_admin;
 pub use session::{DEFAULT_POOL, Session};

@@ -38,8 +38,12 @@ fn usage() -> String {
     )
 }
 
-/// Runs `loligo radosgw-admin`, inside a tokio `LocalSet`.
-pub async fn radosgw_admin(words: Vec<String>) -> anyhow::Result<()> {
+/// Runs `loligo radosgw-admin`.
+pub fn radosgw_admin(args: Vec<String>) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(words: Vec<String>) -> anyhow::Result<()> {
     let (mut cluster, mut command, mut parameters) = (Cluster::usual(), Vec::new(), Vec::new());
     let mut words = words.into_iter().peekable();
     while let Some(word) = words.next() {

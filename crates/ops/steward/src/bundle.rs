@@ -159,7 +159,11 @@ fn local_files(dir: Option<&Path>) -> Vec<PathBuf> {
 }
 
 /// Runs the command.
-pub async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
     let (progress, mut redactor, mut files) = (say::Progress::start(), Redactor::new(), Files::new());
     let cluster = dir.as_ref().map_or(cluster, |dir| ClusterArgs::of(&dir.join("ceph.conf")));
     if let Err(e) = of_cluster(&cluster, &mut redactor, &mut files).await {

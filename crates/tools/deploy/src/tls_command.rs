@@ -139,7 +139,11 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result
 }
 
 /// Runs the command, and prints the settings that hold after it.
-pub async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
     let status = match command {
         Command::Status => show(&Login::read(&openrc)?.open().await?).await?,
         Command::Enable { allow_plain, names } => {

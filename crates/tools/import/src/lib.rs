@@ -71,7 +71,11 @@ enum Command {
 }
 
 /// Runs it.
-pub async fn run(args: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(args: Args) -> anyhow::Result<()> {
     let target = async || Target::open(&args.openrc).await;
     match args.command {
         Command::Openstack { clouds_yaml, os_cloud, hashes, dry_run } => {

@@ -168,46 +168,46 @@ fn run() -> anyhow::Result<()> {
         Some("ceph-deploy") => std::process::exit(deploy::main(Parser::parse())),
         Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
         Some("ceph-objectstore-tool") => return osd::tool::main(Parser::parse()),
-        Some("radosgw-admin") => return block_on(s3::radosgw_admin(rest_as_text()?)),
+        Some("radosgw-admin") => return s3::radosgw_admin(rest_as_text()?),
         Some("ceph-mon") => return mon_main(rest_as_text()?),
         Some("ceph-osd") => return osd_main(rest_as_text()?),
         Some("ceph-mds") => return mds_main(rest_as_text()?),
         _ => {}
     }
     match Cli::parse().command {
-        Command::Up(args) => block_on(up::run(args)),
-        Command::Down(args) => block_on(up::down(args)),
+        Command::Up(args) => up::main(args),
+        Command::Down(args) => up::down(args),
         Command::Status(args) => up::status(args),
-        Command::Finalize(args) => block_on(up::finalize(args)),
+        Command::Finalize(args) => up::finalize(args),
         Command::Deploy(args) => std::process::exit(deploy::main(args)),
-        Command::Tls(args) => block_on(deploy::tls_command::run(args)),
-        Command::Import(args) => block_on(import::run(args)),
+        Command::Tls(args) => deploy::tls_command::main(args),
+        Command::Import(args) => import::main(args),
         Command::Volume(args) => deploy::volume::main(args),
         Command::ObjectstoreTool(args) => osd::tool::main(args),
         Command::Iscsi(args) => {
             heap::give_back_soon();
-            block_on(iscsi::run(args))
+            iscsi::main(args)
         }
         Command::RbdMirror(args) => {
             heap::give_back_soon();
-            block_on(rbd_mirror::run(args))
+            rbd_mirror::main(args)
         }
         Command::S3(args) => {
             heap::give_back_soon();
-            block_on(s3::run(args))
+            s3::main(args)
         }
-        Command::RadosgwAdmin { args } => block_on(s3::radosgw_admin(args)),
-        Command::Notify(args) => block_on(steward::cli::notify::run(args)),
-        Command::Schedule(args) => block_on(steward::cli::schedule::run(args)),
-        Command::Backup(args) => block_on(steward::cli::backup::run(args)),
+        Command::RadosgwAdmin { args } => s3::radosgw_admin(args),
+        Command::Notify(args) => steward::cli::notify::main(args),
+        Command::Schedule(args) => steward::cli::schedule::main(args),
+        Command::Backup(args) => steward::cli::backup::main(args),
         Command::Steward(args) => {
             heap::give_back_soon();
-            block_on(steward::cli::steward::run(args))
+            steward::cli::steward::main(args)
         }
-        Command::SupportBundle(args) => block_on(steward::bundle::run(args)),
+        Command::SupportBundle(args) => steward::bundle::main(args),
         Command::Dashboard(args) => {
             heap::stay_small();
-            block_on(dashboard::run(args))
+            dashboard::main(args)
         }
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Daemons => Ok(runtime::say::line(&deploy::daemons::to_json())?),
@@ -225,11 +225,6 @@ fn run() -> anyhow::Result<()> {
         Command::Rados { args } => std::process::exit(rados_cli::run(args)),
         Command::Rbd { args } => std::process::exit(rbd_cli::run(args)),
     }
-}
-
-fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, command)
 }
 
 fn osd_main(args: Vec<String>) -> anyhow::Result<()> {

@@ -23,7 +23,11 @@ fn daemons(layout: &Layout) -> Vec<String> {
 }
 
 /// Shuts down the servers of a cloud, and stops every daemon.
-pub async fn down(args: DirArgs) -> anyhow::Result<()> {
+pub fn down(args: DirArgs) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(args: DirArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
     // It would report all that follows.
     let mut stopped = usize::from(process::stop(&layout, STEWARD));

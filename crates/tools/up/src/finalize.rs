@@ -42,7 +42,11 @@ async fn statuses(mon: Option<&Commander>, api: Option<&Api>) -> anyhow::Result<
 }
 
 /// Finalizes the folder's storage and its cloud, or neither while a daemon of one of them lags.
-pub async fn finalize(args: FinalizeArgs) -> anyhow::Result<()> {
+pub fn finalize(args: FinalizeArgs) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
     let cloud = Settings::load(&layout)?;
     let (mut mon, mut api) = (None, None);

@@ -17,4 +17,4 @@ mod up_steward;
 
 pub use down::{DirArgs, down, status};
 pub use finalize::{FinalizeArgs, finalize};
-pub use up::{UpArgs, run};
+pub use up::{UpArgs, main};

@@ -312,7 +312,11 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
 }
 
 /// The command.
-pub async fn run(args: UpArgs) -> anyhow::Result<()> {
+pub fn main(args: UpArgs) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(args: UpArgs) -> anyhow::Result<()> {
     let progress = Progress::start();
     args.check()?;
     let layout = Layout::create(&args.dir)?;

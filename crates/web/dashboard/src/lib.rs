@@ -60,8 +60,12 @@ fn has_daemons(folder: &Path) -> bool {
     others.filter_map(runtime::ProcessId::of).any(|process| process.state() == runtime::ProcessState::Running)
 }
 
-/// Serves until it is stopped; inside a `LocalSet`. It stores nothing that a kill could spoil.
-pub async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> anyhow::Result<()> {
+/// Serves until it is stopped. It stores nothing that a kill could spoil.
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> anyhow::Result<()> {
     ensure!(!listen.ip().is_unspecified(), "--listen {listen}: name one address, for the certificate");
     let logins = Logins::new(conf)?;
     let logging = rados::Conf::new("client.dashboard", "ceph")?;

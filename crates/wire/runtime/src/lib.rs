@@ -10,6 +10,7 @@
 mod actions;
 pub mod asok;
 pub mod auth;
+mod block_on;
 mod clock_step;
 pub mod common;
 pub mod config;
@@ -36,6 +37,7 @@ pub mod turns;
 
 pub use actions::Action;
 pub use asok::AdminSocket;
+pub use block_on::block_on;
 pub use clock_step::StepDetector;
 pub use common::register_common;
 pub use config::{Config, Identity, Source};

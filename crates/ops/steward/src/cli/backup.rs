@@ -381,7 +381,11 @@ async fn forget(repository: &Repository, backups: &[String], cluster: Option<&st
 }
 
 /// Runs the command.
-pub async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
     let open = || store.open(&cluster);
     match command {
         Command::Store(command) => stores(command, &store, &cluster).await,

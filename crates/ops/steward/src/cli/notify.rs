@@ -78,7 +78,11 @@ struct Add {
 }
 
 /// Runs the command.
-pub async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     match command {
         Command::Add(add) => {

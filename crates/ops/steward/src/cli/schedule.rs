@@ -165,7 +165,11 @@ async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
 }
 
 /// Runs the command.
-pub async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     match command {
         Command::Add { name, job, select, when, timezone, store, keep } => {

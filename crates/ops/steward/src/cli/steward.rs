@@ -87,7 +87,11 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
 }
 
 /// Runs the command.
-pub async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
+pub fn main(args: Args) -> anyhow::Result<()> {
+    runtime::block_on(run(args))
+}
+
+async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     match command {
         Command::Run(args) => daemon::run(cluster, args).await,
         Command::JoinCloud { openrc, records_key_file } => {
