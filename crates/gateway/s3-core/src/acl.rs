@@ -53,6 +53,18 @@ fn canned(name: &str, owner: &Owner, bucket_owner: &Owner) -> Result<Acl> {
     Ok(Some([others, vec![to_user(owner, FULL_CONTROL)]].concat()))
 }
 
+/// The canned ACL that a new object's grants amount to, if they give nothing to others than the two owners.
+pub fn canned_name(acl: &Acl, owner: &str, bucket_owner: &str) -> Option<&'static str> {
+    let grants = || acl.iter().flatten();
+    if grants().any(|grant| grant.grantee != owner && grant.grantee != bucket_owner) {
+        return None;
+    }
+
+    let is_handed_over = owner == bucket_owner
+        || grants().any(|grant| grant.grantee == bucket_owner && grant.permission == FULL_CONTROL);
+    if is_handed_over { Some("bucket-owner-full-control") } else { acl.is_none().then_some("private") }
+}
+
 /// Each as the kind of grantee, its name, and the permission.
 async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
     if named.len() > GRANTS_MAX {

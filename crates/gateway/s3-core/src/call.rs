@@ -11,7 +11,7 @@ use crate::request::{Head, parse_query};
 use crate::xml::Element;
 use bytes::Bytes;
 use s3_store::records::{Bucket, ENFORCED, User, bucket_name, tenant_of};
-use s3_store::{Object, Owner, Store, Version, VersionId};
+use s3_store::{Attributes, Object, Owner, Store, Version, VersionId};
 use std::rc::Rc;
 
 /// The largest is the deletion of a thousand long keys.
@@ -95,6 +95,8 @@ pub struct Call {
     pub object: Option<Object>,
     /// See [`Call::existing_version`].
     pub existing: Option<Version>,
+    /// What the beginning of an upload has decided, if a part or a completion is judged by that.
+    pub upload: Option<Attributes>,
     pub budget: Budget,
     /// When the request arrived.
     pub began: u64,
@@ -210,8 +212,28 @@ impl Call {
         self.document.need("TagSet")?.all("Tag").take(TAGS_MAX + 1).map(parse_tag).collect()
     }
 
+    /// The value of a header that would have given the upload its attributes.
+    fn upload_header(&self, name: &str) -> Option<&str> {
+        let upload = self.upload.as_ref()?;
+        let has_customers_key = upload.encryption.as_ref().map(|encryption| encryption.is_customers);
+        match name {
+            "x-amz-server-side-encryption" if has_customers_key == Some(false) => Some("AES256"),
+            "x-amz-server-side-encryption-customer-algorithm" if has_customers_key == Some(true) => {
+                Some("AES256")
+            }
+            "x-amz-storage-class" => Some(upload.class.as_str()),
+            "x-amz-acl" => acl::canned_name(&upload.grants, &upload.owner.id, &self.bucket().owner),
+            _ => None,
+        }
+    }
+
     fn condition_values(&self, subject: Subject<'_>, key: &str) -> Vec<String> {
-        let header = |name: &str| self.head.header(name).map(str::to_owned);
+        let header =
+            |name: &str| self.head.header(name).or_else(|| self.upload_header(name)).map(str::to_owned);
+        let request_tags = || match &self.upload {
+            Some(upload) => upload.tags.clone(),
+            None => self.request_tags().unwrap_or_default(),
+        };
         let lock = |element, name| self.document.word(element).map(str::to_owned).or_else(|| header(name));
         let tag =
             |tags: &[(String, String)], name: &str| Some(tags.iter().find(|tag| tag.0 == name)?.1.clone());
@@ -239,9 +261,9 @@ impl Call {
             ("s3:existingobjecttag", name) => {
                 subject.version.and_then(|version| tag(&version.attributes.tags, name))
             }
-            ("s3:requestobjecttag", name) => tag(&self.request_tags().unwrap_or_default(), name),
+            ("s3:requestobjecttag", name) => tag(&request_tags(), name),
             ("s3:requestobjecttagkeys", _) => {
-                return self.request_tags().into_iter().flatten().map(|tag| tag.0).collect();
+                return request_tags().into_iter().map(|tag| tag.0).collect();
             }
             _ => key.strip_prefix("s3:").and_then(header),
         })

@@ -118,6 +118,7 @@ impl Gateway {
             document: Element::default(),
             object: None,
             existing: None,
+            upload: None,
             budget: Default::default(),
             began: self.store.now(),
         };
@@ -441,6 +442,9 @@ async fn prepare(call: &mut Call, operation: &Operation) -> Result<()> {
         Needs::User(action) => Err(Error::denied(format!("Access denied to s3:{action}."))),
         Needs::Name(action, right) => {
             call.existing = call.existing_version(&call.key, None).await?;
+            if operation.selector == "uploadId" && action == "PutObject" {
+                return crate::ops::multipart::check_continuation(call, right).await;
+            }
             call.check(call.subject(), action, right)
         }
         Needs::Version(action, right) => {

@@ -1,7 +1,7 @@
 //! Uploads in parts.
 
 use crate::acl::{self, write_owner};
-use crate::call::Call;
+use crate::call::{Call, Right};
 use crate::checksum::{self, Algorithm, bad_digest};
 use crate::clock;
 use crate::crypto::{DataKey, SSE, customer_key};
@@ -22,6 +22,28 @@ const PART_BYTES_MIN: u64 = 5 << 20;
 
 fn upload_id(call: &Call) -> Result<VersionId> {
     Ok(call.head.parameter("uploadId").and_then(VersionId::parse).ok_or(s3_store::Error::NoSuchUpload)?)
+}
+
+/// Checks the right to write a part, or to complete an upload.
+///
+/// Clients name an object's encryption, class, ACL and tags only when its upload begins. So a request that a
+/// policy refuses without them is judged again with the upload's.
+pub async fn check_continuation(call: &mut Call, right: Right) -> Result<()> {
+    let verdict = call.check(call.subject(), "PutObject", right);
+    if verdict.is_ok() || call.target.policy.is_empty() {
+        return verdict;
+    }
+
+    let Ok(id) = upload_id(call) else { return verdict };
+    let upload = match call.store.upload(call.bucket(), &call.key, id, 0, 0).await {
+        Ok((upload, ..)) => upload,
+        Err(s3_store::Error::NoSuchUpload) => return verdict,
+        Err(error) => return Err(error.into()),
+    };
+    call.upload = Some(upload.attributes);
+    let verdict = call.check(call.subject(), "PutObject", right);
+    call.upload = None;
+    verdict
 }
 
 /// Refuses a header that says something else about the object than the upload's beginning has decided.

@@ -6,7 +6,7 @@
 use super::{
     ACCOUNT_ACTIONS, BUCKET_ACTIONS, Budget, Condition, OBJECT_ACTIONS, Policy, Question, Statement,
 };
-use super::{bad, wildcard};
+use super::{bad, network, wildcard};
 use crate::error::Result;
 use crate::inputs;
 use s3_store::Store;
@@ -19,6 +19,22 @@ use std::fmt;
 /// Words in S3's actions for what is absent here. A policy may name them, since nobody can do them.
 const ABSENT: &str = "accelerate accessgrant accesspoint account analytics inventory job logging metadata metrics \
     notification objectowner replicat requestpayment restore session storagelens tiering torrent website";
+
+/// The condition keys that have one of a few values, with all that S3 knows.
+const CHOICES: [(&str, &str); 8] = [
+    ("aws:securetransport", "true false"),
+    ("s3:object-lock-legal-hold", "ON OFF"),
+    ("s3:object-lock-mode", "GOVERNANCE COMPLIANCE"),
+    (
+        "s3:x-amz-acl",
+        "private public-read public-read-write authenticated-read aws-exec-read bucket-owner-read \
+         bucket-owner-full-control log-delivery-write",
+    ),
+    ("s3:x-amz-metadata-directive", "COPY REPLACE"),
+    ("s3:x-amz-server-side-encryption", "AES256 aws:kms aws:kms:dsse aws:fsx"),
+    ("s3:x-amz-server-side-encryption-customer-algorithm", "AES256"),
+    ("s3:x-amz-tagging-directive", "COPY REPLACE"),
+];
 
 impl Policy {
     /// Parses a policy that is to be set on the bucket of this name.
@@ -43,6 +59,7 @@ impl Policy {
             statement.check_names(bucket)?;
             if !statement.allows {
                 statement.check_denial(bucket)?;
+                statement.conditions.iter().try_for_each(Condition::check_values)?;
             }
         }
         Ok(())
@@ -137,6 +154,44 @@ impl Statement {
 }
 
 impl Condition {
+    /// Refuses a value that no request can match. A negated condition with one denies more, which shows.
+    fn check_values(&self) -> Result<()> {
+        if self.is_null || self.is_negated {
+            return Ok(());
+        }
+
+        let key = &self.key;
+        let choices = CHOICES.iter().find(|(name, _)| *name == key.as_str()).map(|(_, choices)| *choices);
+        for value in self.values.iter().filter(|value| !value.contains("${")) {
+            let matches = |found: &str| (self.test)(found, value) == Some(true);
+            if let Some(choices) = choices
+                && !choices.split(' ').any(matches)
+            {
+                return Err(bad(format!(
+                    "The denial never applies to {value:?}: {key} is one of: {choices}."
+                )));
+            }
+
+            if key == "aws:sourceip" {
+                let is_possible = match network(value) {
+                    Some(network) => matches(&network.addr().to_string()),
+                    // Only a pattern matches a text that differs from itself.
+                    None => {
+                        !value.contains('/')
+                            && value.contains(['*', '?'])
+                            && matches(&value.replace(['*', '?'], "1"))
+                    }
+                };
+                if !is_possible {
+                    return Err(bad(format!(
+                        "The denial never applies to {value:?}: {key} is one address. IpAddress compares it with a network."
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// It fails for each request that lacks its key.
     fn needs_value(&self) -> bool {
         let budget = Budget::default();

@@ -42,6 +42,11 @@ fn a_denial_that_could_never_apply_is_refused() {
         json!({"Condition": {"StringEquals": {"s3:x-amz-acl": "public-read"}}}),
         json!({"Condition": {"StringLike": {"s3:prefix": "a*"}}}),
         json!({"Condition": {"StringEquals": {"aws:Referer": []}}}),
+        json!({"Condition": {"StringEquals": {"aws:SourceIp": "127.0.0.0/8"}}}),
+        json!({"Condition": {"StringEquals": {"aws:SourceIp": "127.*"}}}),
+        json!({"Condition": {"StringEquals": {"aws:SecureTransport": "False"}}}),
+        json!({"Action": "s3:PutObject", "Condition": {"StringEquals": {"s3:x-amz-acl": ["private", "public_read"]}}}),
+        json!({"Action": "s3:PutObject", "Condition": {"StringLike": {"s3:x-amz-server-side-encryption": "aes*"}}}),
     ];
     let mut policies = Vec::from_iter(others.iter().map(denial));
     policies.extend(principals.map(|named| denial(&json!({"Principal": {"AWS": named}}))));
@@ -62,6 +67,9 @@ fn usual_denials_are_accepted() {
     for usual in [
         json!({"Principal": {"AWS": ["eve", "tenant", "arn:aws:iam::tenant:user/bob", "arn:aws:iam::project:root"]}}),
         json!({"Action": "s3:*", "Condition": {"Bool": {"aws:SecureTransport": false}}}),
+        json!({"Condition": {"IpAddress": {"aws:SourceIp": ["10.0.0.0/8", "::1"]}}}),
+        json!({"Condition": {"StringEquals": {"aws:SourceIp": "10.0.0.1"}}}),
+        json!({"Condition": {"StringLike": {"aws:SourceIp": "10.*"}}}),
         json!({"Action": "s3:PutObject", "Condition": {"Null": {"s3:x-amz-server-side-encryption": true}}}),
         json!({"Action": ["s3:PutObject", "s3:PutObjectAcl"], "Condition": {"StringLike": {"s3:x-amz-acl": "public*"}}}),
         json!({"Action": "s3:ListBucket", "Resource": "arn:aws:s3:::bucket", "Condition": {"StringLike": {"s3:prefix": "a*"}}}),
@@ -113,6 +121,69 @@ fn a_denial_by_tag_spares_other_objects() {
     rig.wait(10);
     assert_eq!(status.get(), 412);
     assert_eq!(text(&rig.ok(request("GET /bucket/late"), "")), "old");
+}
+
+#[test]
+fn the_manuals_policy_keeps_a_tagged_object() {
+    let rig = with_bucket();
+    let actions = ["s3:DeleteObject*", "s3:PutObject", "s3:PutObjectTagging", "s3:PutObjectVersionTagging"];
+    let condition = json!({"StringEquals": {"s3:ExistingObjectTag/keep": "yes"}});
+    rig.ok(request("PUT /bucket?policy"), denial(&json!({"Action": actions, "Condition": condition})));
+
+    for version in ["", "&versionId=null"] {
+        let tags = "<Tagging><TagSet></TagSet></Tagging>";
+        for (method, body) in [("PUT", tags), ("DELETE", "")] {
+            let line = format!("{method} /bucket/key?tagging{version}");
+            assert_eq!(rig.send("alice", request(&line), body).status, 403, "{line}");
+        }
+    }
+    for line in ["DELETE /bucket/key", "DELETE /bucket/key?versionId=null", "PUT /bucket/key"] {
+        assert_eq!(rig.send("alice", request(line), "").status, 403, "{line}");
+    }
+    rig.ok(request("PUT /bucket/new").with("x-amz-tagging", "keep=yes"), "");
+}
+
+#[test]
+fn parts_are_judged_with_what_their_upload_began_with() {
+    for (key, header, value) in [
+        ("s3:x-amz-server-side-encryption", "x-amz-server-side-encryption", "AES256"),
+        ("s3:x-amz-storage-class", "x-amz-storage-class", "STANDARD"),
+        ("s3:x-amz-acl", "x-amz-acl", "bucket-owner-full-control"),
+        ("s3:RequestObjectTag/keep", "x-amz-tagging", "keep=yes"),
+    ] {
+        let wanted = value.trim_start_matches("keep=");
+        for condition in [json!({"Null": {key: true}}), json!({"StringNotEquals": {key: wanted}})] {
+            let rig = with_bucket();
+            rig.ok(
+                request("PUT /bucket?policy"),
+                denial(&json!({"Action": "s3:PutObject", "Condition": condition})),
+            );
+            assert_eq!(rig.send("alice", request("POST /bucket/big?uploads"), "").status, 403);
+
+            let id =
+                element(&rig.ok(request("POST /bucket/big?uploads").with(header, value), ""), "UploadId");
+            let part = || request(&format!("PUT /bucket/big?uploadId={id}&partNumber=1"));
+            rig.ok(part(), "replaced");
+            let etag = element(&rig.ok(part().with("x-amz-copy-source", "bucket/key"), ""), "ETag");
+            let parts = format!(
+                "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part></CompleteMultipartUpload>"
+            );
+            rig.ok(request(&format!("POST /bucket/big?uploadId={id}")), parts);
+            assert_eq!(text(&rig.ok(request("GET /bucket/big"), "")), "payload");
+        }
+    }
+}
+
+#[test]
+fn a_plain_upload_does_not_go_on_once_encryption_is_demanded() {
+    let rig = with_bucket();
+    let id = element(&rig.ok(request("POST /bucket/big?uploads"), ""), "UploadId");
+
+    let condition = json!({"Null": {"s3:x-amz-server-side-encryption": true}});
+    rig.ok(request("PUT /bucket?policy"), denial(&json!({"Action": "s3:PutObject", "Condition": condition})));
+
+    let part = request(&format!("PUT /bucket/big?uploadId={id}&partNumber=1"));
+    assert_eq!(rig.send("alice", part, "plain").status, 403);
 }
 
 #[test]
