@@ -63,7 +63,22 @@ same "$(rbd_sum b/one)" "$NEWER_SUM" "the image after a dry run and a failed res
 backup restore "$FIRST" --in-place
 same "$(rbd_sum b/one)" "$FIRST_SUM" "the image in place"
 same "$(rbd_sum b/one@old)" "$FIRST_SUM" "its snapshot"
-rbd trash restore "b/$(rbd trash ls b | cut -d ' ' -f 1)" --image former
+trashed() { rbd trash ls b | cut -d ' ' -f 1; }
+expect_fail 1 'may have expired' backup undo-restore b/one 0123456789ab
+expect_fail 1 'no former disk of two' backup undo-restore b/two "$(trashed)"
+rbd snap create --no-progress b/one@late
+expect_fail 1 'has the snapshot late' backup undo-restore b/one "$(trashed)"
+rbd snap rm --no-progress b/one@late
+same "$(rbd_sum b/one)" "$FIRST_SUM" "the image after the refusals"
+backup undo-restore b/one "$(trashed)"
+same "$(rbd_sum b/one)" "$NEWER_SUM" "the former image"
+rbd trash ls --long b | grep -q 'protected until' || die "the replaced image is not protected"
+say "an undo goes on after an interruption"
+RESTORED=$(trashed)
+rbd trash restore "b/$RESTORED" --image one.returning && "$LOLIGO" rados -p b rm rbd_id.one.returning
+backup undo-restore b/one "$RESTORED"
+same "$(rbd_sum b/one)" "$FIRST_SUM" "the restored image"
+rbd trash restore "b/$(trashed)" --image former
 same "$(rbd_sum b/former)" "$NEWER_SUM" "the image in the trash"
 echo wrong >other
 expect_fail 1 'key does not open' backup list --url "$T/store" --key-file other
@@ -89,4 +104,13 @@ find second/data -type f -size +3M -delete; save back "4.0 MiB"
 grep -q 'has lost 1 of its packs' said || die "the loss is not reported"
 find second/data -type f -size +3M -exec truncate -s 1M {} +; save back "4.0 MiB"
 backup prune && backup verify && restic -q -r second check
+
+say "pruning names a backup that has lost data"
+find second/data -type f -size +3M -delete
+for _ in first again; do expect_fail 1 "cannot be restored .*${ID:0:8}" backup prune; done
+
+say "a known store is not made anew in an empty mount point"
+mv second away && mkdir second
+expect_fail 1 'that it is mounted' backup store add here --url "$T/second/" --key-file key
+same "$(ls second)" "" "the mount point's content"
 say ok

@@ -321,6 +321,60 @@ def histories():
         case()
 
 
+def get_back():
+    say("a volume is extended between a restore and its undoing")
+    volume = new_volume("extended")
+    image = f"volumes/volume-{volume}"
+    backup = save(f"volume:{volume}")
+    newer = scribble(image)
+    output = restore(backup)
+    ok("POST", f"{CINDER}/volumes/{volume}/action", {"os-extend": {"new_size": 2}})
+    settle(f"{CINDER}/volumes/{volume}", "available")
+    follow_advice(output)
+    assert content(image) == newer
+    assert json.loads(rbd("info", "--format", "json", image))["size"] == 2 << 30
+
+    say("an image has another size than its volume")
+    rbd("resize", "-s", "3G", image)
+    assert "extend the volume to 3 GiB" in loligo("backup", "check", "--mend", code=1)
+    rbd("resize", "--allow-shrink", "-s", "1G", image)
+    assert "the mend grows the image" in loligo("backup", "check", code=1)
+    loligo("backup", "check", "--mend")
+    assert "agree" in loligo("backup", "check")
+
+    say("a server with a private flavor comes back as a new one")
+    private = {"name": "private", "ram": 64, "vcpus": 1, "disk": 1, "os-flavor-access:is_public": False}
+    flavor = ok("POST", "/compute/v2.1/flavors", {"flavor": private})["flavor"]["id"]
+    new = {"name": "private", "flavorRef": flavor, "imageRef": IMAGE, "networks": "none"}
+    server = ok("POST", SERVERS, {"server": new})["server"]["id"]
+    settle(f"{SERVERS}/{server}", "ACTIVE")
+    backup = save(f"server:{server}")
+    output = loligo("backup", "restore", backup, "--new", f"{os.environ['OWN']}/openrc")
+    ok("DELETE", f"{SERVERS}/{output.splitlines()[-1].split()[1]}")
+
+    say("a restore is not undone under a suspended guest")
+    act(server, "os-stop", "SHUTOFF")
+    undo = restore(backup).split()[-4:]
+    act(server, "os-start", "ACTIVE")
+    act(server, "suspend", "SUSPENDED")
+    assert "is suspended" in loligo(*undo, code=1)
+    ok("DELETE", f"{SERVERS}/{server}")
+
+    say("a schedule fails while a backup in its store has lost data")
+    loligo("backup", "store", "add", "lossy", "--url", f"{T}/lossy", "--key-file", f"{T}/key")
+    loligo("schedule", "add", "lossy", "backup", f"volume:{volume}", "--store", "lossy", "--when", "every 5000w")
+    loligo("schedule", "run", "lossy")
+    [hurt] = json.loads(loligo("backup", "list", "--json", "--store", "lossy"))
+    scribble(image)
+    max(Path(T, "lossy").glob("data/*/*"), key=lambda pack: pack.stat().st_size).unlink()
+    assert hurt["id"][:8] in loligo("schedule", "run", "lossy", code=1)
+    until("the alert is raised", lambda: "BACKUP_FAILED" in loligo("ceph", "health", "detail"))
+    loligo("backup", "forget", hurt["id"], "--store", "lossy")
+    loligo("schedule", "run", "lossy")
+    loligo("schedule", "remove", "lossy")
+    loligo("backup", "store", "remove", "lossy")
+
+
 def servers():
     one, two, data = new_server("one"), new_server("two"), new_volume("data")
     disks = [f"vms/{one}_disk", f"volumes/volume-{data}"]
@@ -692,6 +746,7 @@ IMAGE = ok("POST", "/image/v2/images", {"name": "base", "disk_format": "raw", "c
 ok("PUT", f"/image/v2/images/{IMAGE}/file", b"x" * 4096)
 FLAVOR = ok("POST", "/compute/v2.1/flavors", {"flavor": {"name": "least", "ram": 64, "vcpus": 1, "disk": 1}})["flavor"]["id"]
 
-PARTS = [images, histories, servers, stock_actions, volumes, unfinalized, all_disks, as_new, mend, snapshot_retention, records]
+PARTS = [images, histories, get_back, servers, stock_actions, volumes, unfinalized]
+PARTS += [all_disks, as_new, mend, snapshot_retention, records]
 for name in sys.argv[1:]:
     {part.__name__: part for part in PARTS}[name]()

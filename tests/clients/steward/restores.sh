@@ -10,5 +10,5 @@
 own_cluster --osds 1 --osd-size 8G
 mkdir -m 700 "$OWN/cloud" && printf '[identity]\npassword_hash_rounds = 4\n' >"$OWN/cloud/cloud.conf"
 "$LOLIGO" up --dir "$OWN" --cloud --fake-hypervisor --steward >/dev/null
-/usr/bin/python3 "$HERE/restores.py" images histories servers stock_actions volumes
+/usr/bin/python3 "$HERE/restores.py" images histories get_back servers stock_actions volumes
 say ok

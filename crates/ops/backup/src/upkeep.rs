@@ -176,6 +176,13 @@ impl Repository {
         Ok(())
     }
 
+    /// The backups that need a blob which the store lacks. It reads their trees, but none of their data.
+    pub async fn incomplete_backups(&self) -> anyhow::Result<Vec<Id>> {
+        let mut findings = Findings::default();
+        self.locked(false, self.find_hurt(&mut findings)).await?;
+        Ok(findings.hurt.into_keys().collect())
+    }
+
     /// Reads all that backups need, and mends the index if it finds damage.
     pub async fn verify(&self) -> anyhow::Result<Findings> {
         let mut findings = Findings::default();

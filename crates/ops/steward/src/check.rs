@@ -2,10 +2,11 @@
 
 use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
+use crate::jobs::backups::with_images;
 use backup::disks::pool;
 use cloud_client::Api;
 use rados::Errno;
-use rbd::{LocalImage, Open, directory};
+use rbd::{Header, LocalImage, Open, directory};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 /// An image without a record can be taken out of RBD's trash for so long.
 const TRASH_DELAY: Duration = Duration::from_secs(30 * 86_400);
+const GIB: u64 = 1 << 30;
 
 /// One disagreement. Each has ids, and then the image's pool and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +24,14 @@ pub enum Finding {
     Image(String, String),
     Snapshot(String, String),
     Unrecorded(String, String),
+    /// A volume whose image has another size than its record.
+    Size {
+        id: String,
+        pool: String,
+        image: String,
+        bytes: u64,
+        recorded_bytes: u64,
+    },
 }
 
 impl fmt::Display for Finding {
@@ -39,6 +49,19 @@ impl fmt::Display for Finding {
             }
             Finding::Unrecorded(pool, image) => {
                 write!(f, "{pool}/{image} has no record; the mend moves it to the trash")
+            }
+            Finding::Size { id, pool, image, bytes, recorded_bytes } => {
+                let recorded = recorded_bytes / GIB;
+                write!(
+                    f,
+                    "volume {id} has {recorded} GiB, and its image {pool}/{image} {}; ",
+                    backup::size(*bytes)
+                )?;
+                if bytes < recorded_bytes {
+                    write!(f, "the mend grows the image")
+                } else {
+                    write!(f, "extend the volume to {} GiB", bytes.div_ceil(GIB))
+                }
             }
         }
     }
@@ -75,6 +98,46 @@ async fn images_in(cluster: &Cluster, pool_name: &str) -> anyhow::Result<BTreeMa
     Ok(images)
 }
 
+/// The size that an image should have, if it is a GiB or more away from its volume's. The record of an
+/// imported volume is rounded up, and an encrypted one has its LUKS header on top.
+fn expected_bytes(bytes: u64, recorded_gib: u64, is_encrypted: bool) -> Option<u64> {
+    let header = if is_encrypted { bytes % GIB } else { 0 };
+    let expected = recorded_gib * GIB + header;
+    (bytes.abs_diff(expected) >= GIB).then_some(expected)
+}
+
+/// Compares the size of a volume that nobody is changing with that of its image, which has this id.
+async fn compare_size(
+    cluster: &Cluster,
+    api: &Api,
+    volume: &Resource,
+    disk: &Disk,
+    image_id: &str,
+) -> anyhow::Result<Option<Finding>> {
+    let record = match cloud::volume(api, &volume.id).await {
+        Ok(record) => record,
+        Err(e) => {
+            let inventory = Inventory::fetch(api).await?;
+            let is_deleted = inventory.volumes.iter().all(|other| other.id != volume.id);
+            return if is_deleted { Ok(None) } else { Err(e) };
+        }
+    };
+    let is_at_rest = record["status"] == "available" || record["status"] == "in-use";
+    let Some(recorded_gib) = record["size"].as_u64().filter(|_| is_at_rest) else { return Ok(None) };
+
+    let bytes = match Header::load(&pool(&cluster.rados, &disk.pool).await?, image_id, true).await {
+        Err(Errno::ENOENT) => return Ok(None),
+        header => header?.size,
+    };
+    Ok(expected_bytes(bytes, recorded_gib, record["encrypted"] == true).map(|recorded_bytes| Finding::Size {
+        id: volume.id.clone(),
+        pool: disk.pool.clone(),
+        image: disk.image.clone(),
+        bytes,
+        recorded_bytes,
+    }))
+}
+
 async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
     let (inventory, mut images) = (Inventory::fetch(api).await?, BTreeMap::new());
     for name in &inventory.pools {
@@ -104,6 +167,12 @@ async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>>
         };
         let missing = disk.snapshots.iter().filter(|id| !names.contains(&format!("snapshot-{id}")));
         findings.extend(missing.map(|id| Finding::Snapshot(id.clone(), place(disk))));
+    }
+    for volume in &inventory.volumes {
+        for disk in volume.disks.iter().filter(|disk| is_there(disk) == Some(true)) {
+            findings
+                .extend(compare_size(cluster, api, volume, disk, &images[&disk.pool][&disk.image]).await?);
+        }
     }
     let all = || inventory.servers.iter().chain(&inventory.volumes).chain(&inventory.images);
     let named = all().flat_map(|resource| &resource.disks).filter_map(|disk| owner_id(&disk.image));
@@ -147,6 +216,13 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
                 Err(Errno::ENOENT) => Ok(()),
                 moved => Ok(moved?),
             };
+        }
+        Finding::Size { pool, image, bytes, recorded_bytes, .. } => {
+            anyhow::ensure!(bytes < recorded_bytes, "no image is shrunk");
+            let grow = async |images: &[LocalImage]| {
+                anyhow::Ok(images[0].resize(*recorded_bytes, false, |_, _| ()).await?)
+            };
+            return with_images(&cluster.rados, [(pool.as_str(), image.as_str())], grow).await;
         }
     };
     api.ask(method, &path, body).await.map(drop)

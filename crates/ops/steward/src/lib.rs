@@ -21,5 +21,16 @@ mod smtp;
 pub use cloud::join_cloud;
 pub use cluster::{Cluster, ClusterArgs};
 
+/// True for a config-key that a running steward, or its joining a cloud, writes anew. A saved value is
+/// outdated.
+pub fn is_renewed_key(key: &str) -> bool {
+    use steward_core::{CloudLink, Entry, keys};
+
+    [keys::LEASE, keys::STATE, keys::SCRAPE].contains(&key)
+        || key.starts_with(keys::HEARTBEAT)
+        || key.starts_with(keys::RUN)
+        || key == CloudLink::key(CloudLink::NAME)
+}
+
 /// The folder of a steward of the Debian package.
 pub const PACKAGE_FOLDER: &str = "/var/lib/loligo/steward";

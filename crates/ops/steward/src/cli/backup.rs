@@ -3,7 +3,7 @@
 use super::{read_optional, read_text, table};
 use crate::jobs::records::CLOUD_FILE;
 use crate::jobs::{self, Run};
-use crate::restore::{Restorer, whole_cloud};
+use crate::restore::{Restorer, undo, whole_cloud};
 use crate::{ClusterArgs, PACKAGE_FOLDER, check, cloud};
 use anyhow::{Context, bail, ensure};
 use backup::{Backup, Repository, size};
@@ -72,6 +72,14 @@ enum Command {
     },
     /// Restore a backup's disks
     Restore(Restore),
+    /// Bring back the disk that a restore in place has put into RBD's trash
+    UndoRestore {
+        /// The disk; its server must be stopped
+        #[arg(value_name = "POOL/IMAGE")]
+        image: String,
+        /// The former disk's id in the trash, as the restore has printed it
+        id: String,
+    },
     /// Restore each disk of a cloud that the pools lack, and name the backup of its records
     RestoreAll {
         /// The backup of the records [default: the newest of a whole cloud]
@@ -188,8 +196,24 @@ pub(super) async fn open(settings: &StoreSettings) -> anyhow::Result<Repository>
 }
 
 /// Makes a store's repository unless it has one. The steward makes its local one itself.
-pub(super) async fn prepare(settings: &StoreSettings) -> anyhow::Result<()> {
-    if settings.url != LOCAL_STORE {
+///
+/// A place that the cluster has in its `present` settings gets none. It has had one, and a new one in an
+/// empty mount point would hide that the backups are out of reach.
+pub(super) async fn prepare(settings: &StoreSettings, present: &Settings) -> anyhow::Result<()> {
+    if settings.url == LOCAL_STORE {
+        return Ok(());
+    }
+
+    let place = settings.url.trim_end_matches('/');
+    if let Some((name, _)) = present.stores.iter().find(|(_, known)| known.url.trim_end_matches('/') == place)
+    {
+        open(settings).await.with_context(|| {
+            format!(
+                "{place} is the cluster's store {name}, and does not open. Check its key, and that it is mounted. \
+                 To begin anew there, remove the store first"
+            )
+        })?;
+    } else {
         Repository::open_or_create(jobs::store(settings, PACKAGE_FOLDER.as_ref())?, &settings.key).await?;
     }
     Ok(())
@@ -220,7 +244,7 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
                 ));
             }
             let store = args.given()?.context("name its place by --url and --key-file")?;
-            prepare(&store).await?;
+            prepare(&store, &settings).await?;
             cluster.set(&name, &store).await
         }
         StoreCommand::List => {
@@ -392,6 +416,7 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         Command::Create { select } => create(select, store.settings(&cluster).await?, &cluster).await,
         Command::List { text, json } => list(&open().await?, text.as_deref(), json).await,
         Command::Restore(args) => restore(&open().await?, &cluster, args).await,
+        Command::UndoRestore { image, id } => undo::undo(&cluster.connect().await?, &image, &id).await,
         Command::RestoreAll { backup, dry_run } => {
             let id = restore_all(&open().await?, &cluster, backup.as_deref(), dry_run).await?.id.short();
             let state = if dry_run { "nothing was changed" } else { "the disks are restored" };
@@ -411,6 +436,10 @@ async fn run(Args { command, store, cluster }: Args) -> anyhow::Result<()> {
         Command::Forget { backups, of_cluster } => {
             forget(&open().await?, &backups, of_cluster.as_deref()).await
         }
-        Command::Prune => Ok(say::line(&format!("{} are freed", size(open().await?.prune().await?)))?),
+        Command::Prune => {
+            let outcome = jobs::prune(&open().await?).await?;
+            ensure!(outcome.is_ok, "{}", outcome.summary);
+            Ok(say::line(&outcome.summary)?)
+        }
     }
 }

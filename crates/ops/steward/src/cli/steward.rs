@@ -72,7 +72,7 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
     for (name, store) in
         wanted.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
     {
-        backup::prepare(store).await.with_context(|| format!("[stores.{name}]"))?;
+        backup::prepare(store, &Settings::read(&stored)).await.with_context(|| format!("[stores.{name}]"))?;
     }
     if changes.is_empty() {
         return Ok(());

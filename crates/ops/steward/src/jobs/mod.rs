@@ -11,7 +11,7 @@ pub use run::{Run, Tally, store, zone};
 
 use crate::cluster::{Cluster, ClusterArgs};
 use backup::{Repository, size};
-use steward_core::{Job, Outcome};
+use steward_core::{Job, MANUAL, Outcome};
 use tokio::sync::oneshot;
 
 /// A run under way. It ends when this is dropped.
@@ -57,13 +57,44 @@ pub async fn verify(repository: &Repository) -> anyhow::Result<(Outcome, Vec<Str
     Ok((Outcome { is_ok: lines.is_empty(), summary, ..Outcome::default() }, lines))
 }
 
+/// Fails while the store has a backup that it lacks data for. It reads no disk's data.
+async fn check_complete(repository: &Repository) -> anyhow::Result<()> {
+    const NAMED_MAX: usize = 5;
+
+    let hurt = repository.incomplete_backups().await?;
+    let ids = Vec::from_iter(hurt.iter().take(NAMED_MAX).map(|id| id.short())).join(" ");
+    let more = if hurt.len() > NAMED_MAX { " ..." } else { "" };
+    anyhow::ensure!(
+        hurt.is_empty(),
+        "{} backups have lost data and cannot be restored ({ids}{more}): run `loligo backup verify`",
+        hurt.len()
+    );
+    Ok(())
+}
+
+/// Prunes a store. A backup that has lost data is a failure.
+pub async fn prune(repository: &Repository) -> anyhow::Result<Outcome> {
+    let summary = format!("{} are freed", size(repository.prune().await?));
+    Ok(match check_complete(repository).await {
+        Ok(()) => Outcome { is_ok: true, summary, ..Outcome::default() },
+        Err(e) => Outcome::failure(format!("{e:#}; {summary}")),
+    })
+}
+
 impl Run {
     pub async fn carry_out(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
         Ok(match self.schedule().job {
             Job::Snapshot => snapshots::run(self, cluster).await?.outcome(""),
             Job::Backup => {
                 let repository = self.repository().await?;
-                let (tally, read) = backups::run(self, cluster, &repository).await?;
+                let (mut tally, read) = backups::run(self, cluster, &repository).await?;
+
+                // A schedule's failure is an alert. The status of `backup create` is about its own backups.
+                if self.name != MANUAL
+                    && let Err(e) = check_complete(&repository).await
+                {
+                    tally.fail("the store", &e);
+                }
                 tally.outcome(&format!(", {} read, {} stored", size(read), size(repository.written())))
             }
             Job::Verify => {
@@ -71,10 +102,7 @@ impl Run {
                 lines.iter().for_each(|line| tracing::warn!("{line}"));
                 outcome
             }
-            Job::Prune => {
-                let summary = format!("{} are freed", size(self.repository().await?.prune().await?));
-                Outcome { is_ok: true, summary, ..Outcome::default() }
-            }
+            Job::Prune => prune(&self.repository().await?).await?,
         })
     }
 }

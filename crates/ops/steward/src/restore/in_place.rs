@@ -8,7 +8,7 @@ use super::hold::Hold;
 use super::plan::{Plan, Refused, Request, Target};
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
-use backup::replace::{self, FORMER_KEPT_DAYS, Former};
+use backup::replace::{self, Former};
 use backup::{Draft, size};
 use backup_core::restore::{Outcome, Step};
 use cloud_client::Api;
@@ -71,11 +71,7 @@ impl Replacement<'_> {
                  loligo rbd snap rollback {pool}/{image}@{snapshot}"
             )
         } else {
-            format!(
-                "  The former disk is safe in RBD's trash for {FORMER_KEPT_DAYS} days. To get it back, stop its users and run:\n    \
-                 loligo rbd trash mv {pool}/{image} && loligo rbd trash restore {pool}/{} --image {image}",
-                former.id
-            )
+            super::undo::advice(&self.target.place(), &former.id)
         })
     }
 }

@@ -3,6 +3,7 @@
 mod hold;
 mod in_place;
 mod plan;
+pub mod undo;
 
 use crate::Cluster;
 use crate::cloud::{self, COMPUTE, await_status, items, text};
@@ -184,9 +185,18 @@ impl Restorer<'_> {
             files.nodes.contains_key(root),
             "it lacks the root disk {root}, which was in another cluster: restore its disks one by one"
         );
-        let (flavors, wanted) = (api.get("/compute/v2.1/flavors").await?, &old["flavor"]["original_name"]);
+        // An administrator may use the private flavors of other projects, but must ask to see them.
+        let (flavors, wanted) =
+            (api.get("/compute/v2.1/flavors?is_public=None").await?, &old["flavor"]["original_name"]);
         let flavor = items(&flavors["flavors"]).iter().find(|flavor| flavor["name"] == *wanted);
-        let flavor = flavor.with_context(|| format!("the cloud has no flavor {wanted}: make one"))?;
+        let flavor = flavor.with_context(|| {
+            format!(
+                "this login sees no flavor {wanted}. If it is private, as those of imported guests are, run \
+                 `openstack flavor set --project {} {}` as administrator. If it is deleted, make it anew",
+                api.project,
+                text(wanted)
+            )
+        })?;
         if self.is_dry_run {
             return announce_new(api, backup, files);
         }

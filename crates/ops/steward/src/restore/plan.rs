@@ -99,6 +99,20 @@ fn has_image(resource: &Resource, pool: &str, image: &str) -> bool {
     resource.disks.iter().any(|disk| disk.cluster.is_none() && disk.pool == pool && disk.image == image)
 }
 
+/// Refuses an image of the cloud whose volume is busy, or whose server is not stopped.
+pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Result<()> {
+    let inventory = Inventory::fetch(api).await?;
+    let mut claim = Claim::default();
+
+    if let Some(volume) = inventory.volumes.iter().find(|volume| has_image(volume, pool, image)) {
+        claim.present = Some(volume_facts(&cloud::volume(api, &volume.id).await?));
+    }
+    for server in inventory.servers.iter().filter(|server| has_image(server, pool, image)) {
+        claim.holders.push(holder(api, server).await?);
+    }
+    Ok(claim.check().map_err(|refusal| Refused { disk: format!("{pool}/{image}"), refusal })?)
+}
+
 impl<'a> Request<'a> {
     /// A session with the cloud, if the backup may be of its disks.
     pub async fn log_in(&self, cluster: &Cluster) -> anyhow::Result<Option<Api>> {
