@@ -27,6 +27,7 @@ id=$(jq -n --arg own "$(ceph-authtool --gen-print-key)" --arg lockbox "$lockbox"
   '{cephx_secret: $own, cephx_lockbox_secret: $lockbox, dmcrypt_key: "sesame"}' | ours osd new "$uuid" -i -)
 ours config-key dump dm-crypt/ >"$T/dump"
 ours auth get "client.osd-lockbox.$uuid" >"$T/lockbox"
+ours config-key dump steward/ >"$T/steward"
 users >"$T/users"
 s3_user >"$T/s3-user"
 
@@ -36,6 +37,7 @@ rm -r "$D"/mon/*/store.db
 "$LOLIGO" mon rebuild --dir "$D" --without "$id" >"$T/report" 2>&1
 grep -q '^warning: the passphrases of encrypted OSDs' "$T/report" || die "no word of passphrases"
 grep -q "^warning: S3's master key" "$T/report" || die "no word of the master key"
+grep -q 'schedules, alert targets' "$T/report" || die "no word of schedules"
 
 say "up needs no other step"
 "$LOLIGO" up --dir "$D" --no-wait >/dev/null </dev/null
@@ -45,6 +47,7 @@ s3_user | diff "$T/s3-user" - || die "S3 does not open its sealed secrets"
 say "the dump comes back, and replaces nothing"
 "$LOLIGO" mon import-keys "$T/dump"
 "$LOLIGO" mon import-keys -c "$CEPH_CONF" -k "$D/ceph.client.admin.keyring" "$T/dump" "$T/dump"
+"$LOLIGO" mon import-keys "$T/steward"
 ours auth import -i - <"$T/lockbox"
 sed s/sesame/other/ "$T/dump" >"$T/other"
 expect_fail 1 'the monitors have another value' "$LOLIGO" mon import-keys "$T/other"

@@ -49,7 +49,7 @@ pub fn status(args: DirArgs) -> anyhow::Result<()> {
     let mut dead = Vec::new();
     let cloud = Settings::load(&layout)?;
     for daemon in cloud.iter().flat_map(up_cloud::daemons).chain(daemons(&layout)) {
-        match process::alive(&layout, &daemon) {
+        match process::running(&layout, &daemon) {
             Some(pid) => {
                 let mib = process::rss_bytes(pid).unwrap_or(0) as f64 / f64::from(1 << 20);
                 say::line(&format!("{daemon:<8} running   pid {pid:<8} {mib:6.1} MiB"))?;

@@ -52,7 +52,8 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
     let (mut mon, mut api) = (None, None);
     // A cluster that is not the folder's own is its operator's to finalize.
     if cloud.as_ref().is_none_or(|c| c.ceph_conf.is_none()) {
-        let runs = layout.ids("mon").iter().any(|id| process::alive(&layout, &format!("mon.{id}")).is_some());
+        let runs =
+            layout.ids("mon").iter().any(|id| process::running(&layout, &format!("mon.{id}")).is_some());
         ensure!(runs, "no monitor runs in {0}: loligo up --dir {0}", crate::shell::word(&layout.dir));
         mon = Some(monitors::connect(&layout, &layout.conf()).await?);
     }

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// A daemon that is asked to stop is killed after so long.
 const GRACE: Duration = Duration::from_secs(10);
+/// A daemon exits within so long after it has removed its pid file.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A process shows no command line for at most so long during an `exec`.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -98,6 +100,23 @@ pub fn alive(layout: &Layout, daemon: &str) -> Option<u32> {
     (process.state() == ProcessState::Running && layout.pid_file(daemon).exists()).then_some(process.pid)
 }
 
+/// As [`alive`], but it waits to see whether a daemon without a pid file exits. If it does not, somebody
+/// else has removed the file, which is written anew.
+pub fn running(layout: &Layout, daemon: &str) -> Option<u32> {
+    wait_for_end(layout, daemon, EXIT_TIMEOUT);
+    let process = find(layout, daemon).filter(|process| process.state() == ProcessState::Running)?;
+
+    let path = layout.pid_file(daemon);
+    if !path.exists() {
+        let outcome = match fs::write(&path, format!("{}\n", process.pid)) {
+            Ok(()) => "it is written anew".to_owned(),
+            Err(e) => format!("it cannot be written: {e}"),
+        };
+        runtime::say::aside(&format!("{daemon} runs without its pid file {}: {outcome}", path.display()));
+    }
+    Some(process.pid)
+}
+
 /// True when the daemon's process is no more. Not the opposite of [`alive`]: one that exits is neither.
 pub fn gone(layout: &Layout, daemon: &str) -> bool {
     let is_being_written = || fs::metadata(layout.pid_file(daemon)).is_ok_and(|file| file.len() == 0);
@@ -137,7 +156,7 @@ pub fn daemon_command(layout: &Layout, kind: &str, id: &str) -> anyhow::Result<C
 ///
 /// The command must name the cluster's `ceph.conf` or the daemon's pid file: release 0.3 knows it by that.
 pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Command) -> anyhow::Result<()> {
-    if let Some(pid) = alive(layout, daemon) {
+    if let Some(pid) = running(layout, daemon) {
         progress.step(&format!("{daemon} runs already (pid {pid})"));
         return Ok(());
     }
@@ -261,6 +280,24 @@ mod tests {
         assert!(!stop(&copy, OSD), "a copy of the folder stops the original's daemon");
         assert!(stop(&layout, OSD));
         assert!(gone(&layout, OSD));
+    }
+
+    #[test]
+    fn a_daemon_whose_pid_file_was_removed_is_not_started_twice() {
+        let (_dir, layout) = folder();
+        let start_sleeper = || {
+            let mut command = Command::new("sleep");
+            command.arg("600");
+            start(&layout, &Progress::start(), OSD, command).unwrap();
+            alive(&layout, OSD).unwrap()
+        };
+
+        let first = start_sleeper();
+        fs::remove_file(layout.pid_file(OSD)).unwrap();
+        let second = start_sleeper();
+
+        assert!(stop(&layout, OSD));
+        assert_eq!(first, second);
     }
 
     #[test]

@@ -15,7 +15,7 @@ pub async fn start(layout: &Layout, progress: &Progress) -> anyhow::Result<Strin
     let home = layout.home(DASHBOARD);
     let path = home.join("url");
     let url = || fs::read_to_string(&path).ok().and_then(|url| Some(url.strip_suffix('\n')?.to_owned()));
-    if process::alive(layout, DASHBOARD).is_none() {
+    if process::running(layout, DASHBOARD).is_none() {
         process::wait_for_end(layout, DASHBOARD, PATIENCE);
         let last = url().and_then(|url| url.rsplit_once(':')?.1.split('/').next()?.parse::<u16>().ok());
         let port = last.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).unwrap_or(0);

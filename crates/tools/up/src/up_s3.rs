@@ -72,14 +72,14 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         create(layout, &cluster).await?;
         progress.step("S3 has its pools and its first user");
         progress.step(&format!("a copy of S3's master key is in {}", master_key_file(layout).display()));
-    } else if process::alive(layout, S3).is_none() {
+    } else if process::running(layout, S3).is_none() {
         restore_master_key(layout, progress, &cluster).await?;
     }
     let text = fs::read_to_string(rc(layout))?;
     let url =
         tls::client_files::variable(&text, "AWS_ENDPOINT_URL").context("s3rc exports no AWS_ENDPOINT_URL")?;
     let address = url.trim_start_matches("http://");
-    if process::alive(layout, S3).is_none() {
+    if process::running(layout, S3).is_none() {
         process::wait_for_end(layout, S3, PATIENCE);
         layout.link_former_pid_file(S3)?;
         let mut command = process::this_program()?;

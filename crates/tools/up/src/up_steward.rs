@@ -41,7 +41,7 @@ pub async fn start(
     }
     std::os::unix::fs::DirBuilderExt::mode(std::fs::DirBuilder::new().recursive(true), 0o700)
         .create(&home)?;
-    if process::alive(layout, STEWARD).is_none() {
+    if process::running(layout, STEWARD).is_none() {
         process::wait_for_end(layout, STEWARD, PATIENCE);
         layout.link_former_pid_file(STEWARD)?;
         let mut command = process::this_program()?;

@@ -19,7 +19,8 @@ const BINARY_PLACEHOLDER: &str = "<<< binary blob of length ";
 
 /// Sets the config-keys of saved dumps, such as the passphrases of encrypted OSDs.
 ///
-/// A key that has another value already is never changed. Exits with 1 if any key was not imported.
+/// A key that has another value already is never changed. Exits with 1 if any key was not imported, unless it
+/// is one that the steward has written anew.
 #[derive(Debug, Parser)]
 #[command(name = "loligo mon import-keys")]
 struct ImportArgs {
@@ -68,7 +69,8 @@ async fn import_key(mon: &Commander, key: &str, value: &str) -> anyhow::Result<(
 
     let present = mon.command(json!({"prefix": "config-key get", "key": key}), Vec::new().into()).await?;
     if present.code == 0 {
-        ensure!(present.outbl == value.as_bytes(), "the monitors have another value");
+        let is_same = present.outbl == value.as_bytes();
+        ensure!(is_same || steward::is_renewed_key(key), "the monitors have another value");
         return Ok(());
     }
     ensure!(present.code == Errno::ENOENT.negated(), "{}", present.outs);

@@ -132,6 +132,7 @@ impl Report<'_> {
             "  configuration database     ceph config assimilate-conf -i FILE, or ceph config set".to_owned(),
         );
         out.push("  config-key, crash reports, balancer and other manager settings   loligo mon import-keys DUMP, ceph balancer on".to_owned());
+        out.push("  schedules, alert targets   NO backup runs and NO alert is sent until: loligo deploy apply, or loligo mon import-keys DUMP (config-key.json of a backup of the records)".to_owned());
         for line in file_systems(&self.rebuilt.map) {
             out.push(format!("  file system                {line}"));
         }
