@@ -142,8 +142,10 @@ fn parse_value(opt: &Opt, value: &str) -> Result<String, String> {
         "float" => value
             .trim()
             .parse::<f64>()
+            .ok()
+            .filter(|v| v.is_finite())
             .map(|v| format!("{v:.6}"))
-            .map_err(|_| format!("error parsing value: Expected option value to be float, got '{value}'")),
+            .ok_or_else(|| format!("error parsing value: Expected option value to be float, got '{value}'")),
         "uint" | "size" => parse_si(value, opt.kind == "size").map(|v| v.to_string()),
         "int" => match value.trim().parse::<i64>() {
             Ok(v) => Ok(v.to_string()),
@@ -290,6 +292,9 @@ mod tests {
             check(&o, "x").unwrap_err(),
             "error parsing value: strict_si_cast: unit prefix not recognized"
         );
+        for value in ["nan", "inf", "-inf"] {
+            assert!(check(&find("osd_recovery_sleep").unwrap(), value).is_err(), "{value}");
+        }
         assert_eq!(check(&find("debug_ms").unwrap(), "1").unwrap(), "1/1");
     }
 

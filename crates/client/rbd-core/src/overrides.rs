@@ -112,7 +112,7 @@ pub fn check(key: &str, value: &str, in_image: bool) -> Result<bool, Errno> {
 pub fn shown(option: &Opt, value: String) -> String {
     let shown = match (option.name, option.kind) {
         ("rbd_default_features", _) => feature::named(&value).map(|bits| bits.to_string()),
-        (_, "float") => value.parse::<f64>().ok().map(|n| format!("{n:.6}")),
+        (_, "float") => value.parse::<f64>().ok().filter(|n| n.is_finite()).map(|n| format!("{n:.6}")),
         _ => None,
     };
     shown.unwrap_or(value)
