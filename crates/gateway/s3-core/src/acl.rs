@@ -1,6 +1,6 @@
 //! Access control lists: canned ones, those in headers, and those in XML.
 
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::Request;
 use crate::xml::{Element, Xml};
 use s3_store::registry::key;
@@ -68,17 +68,13 @@ pub fn canned_name(acl: &Acl, owner: &str, bucket_owner: &str) -> Option<&'stati
 /// Each as the kind of grantee, its name, and the permission.
 async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
     if named.len() > GRANTS_MAX {
-        return Err(Error::new(400, "MalformedACLError", format!("An ACL may have {GRANTS_MAX} grants.")));
+        return Err(Error::new(Code::MalformedACLError, format!("An ACL may have {GRANTS_MAX} grants.")));
     }
     let mut grants = Vec::new();
     for (kind, name, permission) in named {
         let id = match kind.to_ascii_lowercase().as_str() {
             _ if !PERMISSIONS.contains(&permission) => {
-                return Err(Error::new(
-                    400,
-                    "MalformedACLError",
-                    format!("{permission:?} is no permission."),
-                ));
+                return Err(Error::new(Code::MalformedACLError, format!("{permission:?} is no permission.")));
             }
             "uri" if [ALL_USERS, AUTHENTICATED].contains(&name) => {
                 grants.push(to_group(name, permission));
@@ -88,8 +84,7 @@ async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
             "emailaddress" => {
                 let unknown = || {
                     Error::new(
-                        400,
-                        "UnresolvableGrantByEmailAddress",
+                        Code::UnresolvableGrantByEmailAddress,
                         format!("No user has the address {name}."),
                     )
                 };

@@ -4,7 +4,7 @@ use crate::acl;
 use crate::checksum::{Algorithm, Digester};
 use crate::clock;
 use crate::crypto::Vault;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::payload::Payload;
 use crate::policy::{Budget, Policy, Question};
 use crate::request::{Head, parse_query};
@@ -152,7 +152,7 @@ impl Call {
     pub async fn open_bucket(&self, name: &str, expected: &str) -> Result<Guarded> {
         let bucket = self.store.bucket(&self.full_name(name)).await?;
         if self.store.user(&bucket.owner).await?.is_suspended {
-            return Err(Error::new(403, "UserSuspended", "The bucket's owner is suspended."));
+            return Err(Error::new(Code::UserSuspended, "The bucket's owner is suspended."));
         } else if self.head.header(expected).is_some_and(|owner| owner != bucket.owner) {
             return Err(Error::denied("The bucket has another owner than expected."));
         }
@@ -374,7 +374,7 @@ impl Call {
             }
             Ok(Object { version, .. }) => {
                 let error = match id {
-                    Some(_) => Error::new(405, "MethodNotAllowed", "The version is a delete marker."),
+                    Some(_) => Error::new(Code::MethodNotAllowed, "The version is a delete marker."),
                     None => s3_store::Error::NoSuchKey.into(),
                 };
                 error.with("x-amz-delete-marker", true).with("x-amz-version-id", version.version_id())
@@ -409,5 +409,5 @@ fn denied(action: &str) -> Error {
 }
 
 pub fn acls_disabled() -> Error {
-    Error::new(400, "AccessControlListNotSupported", "The bucket's owner has turned ACLs off.")
+    Error::new(Code::AccessControlListNotSupported, "The bucket's owner has turned ACLs off.")
 }

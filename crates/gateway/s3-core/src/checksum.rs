@@ -1,6 +1,6 @@
 //! The digests of a body: MD5 for its entity tag, and the checksum of the client's choice.
 
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::{Body, Request};
 use aws_lc_rs::digest;
 use base64::Engine;
@@ -148,7 +148,7 @@ pub fn type_name(checksum: &Checksum) -> &'static str {
 }
 
 pub fn bad_digest(name: &str) -> Error {
-    Error::new(400, "BadDigest", format!("The {name} of the request is not that of the data."))
+    Error::new(Code::BadDigest, format!("The {name} of the request is not that of the data."))
 }
 
 /// Computes a body's digests, and compares them with the request's.
@@ -175,7 +175,7 @@ impl Digester {
                 return Err(bad_digest("Content-MD5"));
             }
             Some(sent) if !sent.as_ref().is_ok_and(|sent| *sent == md5) => {
-                return Err(Error::new(400, "InvalidDigest", "Content-MD5 is not 16 bytes in base64."));
+                return Err(Error::new(Code::InvalidDigest, "Content-MD5 is not 16 bytes in base64."));
             }
             _ => {}
         }

@@ -3,7 +3,7 @@
 //! A chunk's bytes are handed on before its signature is checked, so that no chunk is held whole. Nothing
 //! counts before the body's end has been accepted.
 
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::hex;
 use crate::signature::{Claim, EMPTY_SHA256, SigningKey, VERSION_4, mismatch, sha256};
 use aws_lc_rs::digest::{Context, SHA256};
@@ -50,7 +50,7 @@ pub struct Decoder {
 }
 
 fn bad(what: &str) -> Error {
-    Error::new(400, "IncompleteBody", format!("The body is not aws-chunked: {what}."))
+    Error::new(Code::IncompleteBody, format!("The body is not aws-chunked: {what}."))
 }
 
 impl Decoder {
@@ -140,11 +140,11 @@ mod tests {
         let mut decoder = Decoder::new(Some(Chain::new(&claim, claim.verify(SECRET).unwrap().unwrap())));
         let mut length = 0;
         for mut input in body.as_bytes().chunks(piece).map(Bytes::copy_from_slice) {
-            while let Some(data) = decoder.decode(&mut input).map_err(|e| e.code)? {
+            while let Some(data) = decoder.decode(&mut input).map_err(|e| e.code.name())? {
                 length += data.len();
             }
         }
-        decoder.finish().map(|()| length).map_err(|e| e.code)
+        decoder.finish().map(|()| length).map_err(|e| e.code.name())
     }
 
     #[test]

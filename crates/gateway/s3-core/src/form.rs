@@ -1,7 +1,7 @@
 //! A browser's upload: the fields of `multipart/form-data`, its file as a stream, and the form's policy.
 
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::Body;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -22,8 +22,7 @@ pub type Fields = Vec<(String, String)>;
 
 fn malformed(what: &str) -> Error {
     Error::new(
-        400,
-        "MalformedPOSTRequest",
+        Code::MalformedPOSTRequest,
         format!("The body is not multipart/form-data with a file: {what}."),
     )
 }
@@ -122,8 +121,7 @@ impl Form {
             self.length += piece.len() as u64;
             if self.length > *self.allowed.end() {
                 return Err(Error::new(
-                    400,
-                    "EntityTooLarge",
+                    Code::EntityTooLarge,
                     format!("The form allows {} bytes here.", self.allowed.end()),
                 ));
             } else if !piece.is_empty() {
@@ -140,8 +138,7 @@ impl Body for Form {
             let piece = self.piece().await?;
             if piece.is_none() && self.length < *self.allowed.start() {
                 return Err(Error::new(
-                    400,
-                    "EntityTooSmall",
+                    Code::EntityTooSmall,
                     format!("The form needs {} bytes.", self.allowed.start()),
                 ));
             }
@@ -160,7 +157,7 @@ impl Body for Form {
 
 /// Checks a form's fields against its policy, and gives the lengths that the file may have.
 pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeInclusive<u64>> {
-    let bad = |what: &str| Error::new(400, "InvalidPolicyDocument", format!("The form's policy {what}."));
+    let bad = |what: &str| Error::new(Code::InvalidPolicyDocument, format!("The form's policy {what}."));
     let policy = STANDARD.decode(policy.replace(['\r', '\n'], "")).map_err(|_| bad("is not base64"))?;
     // A policy may escape a dollar, which JSON does not know.
     let policy: Value = serde_json::from_slice(&policy)

@@ -4,7 +4,7 @@ use crate::admin;
 use crate::call::{Call, Identity};
 use crate::clock;
 use crate::crypto::Vault;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::form::{self, Form};
 use crate::inputs;
 use crate::keystone::{Keystone, Member, Transport, unknown_key};
@@ -123,7 +123,7 @@ impl Gateway {
             began: self.store.now(),
         };
         let result = self.run(&mut call, &mut trace, user).await;
-        let code = result.as_ref().err().map(|error| error.code);
+        let code = result.as_ref().err().map(|error| error.code.name());
         let mut response = result
             .unwrap_or_else(|error| refusal(error, trace.api, &call.head, &id))
             .with("x-amz-request-id", &id);
@@ -286,7 +286,7 @@ impl Gateway {
 
     fn sign_in(&self, call: &mut Call, trace: &mut Trace, user: Rc<User>, is_read_only: bool) -> Result<()> {
         if user.is_suspended {
-            return Err(Error::new(403, "UserSuspended", "The user is suspended."));
+            return Err(Error::new(Code::UserSuspended, "The user is suspended."));
         }
         trace.permit = Some(self.admit(Client::User(user.id.clone()))?);
         call.who = Identity { user: Some(user), member: None, is_read_only };
@@ -367,7 +367,7 @@ impl Gateway {
         if let Some(user) = vouched {
             return self.sign_in(call, trace, self.store.user(user).await?, false);
         }
-        let refusal = || Error::new(401, "Unauthorized", "Swift needs a token of the cloud in X-Auth-Token.");
+        let refusal = || Error::new(Code::Unauthorized, "Swift needs a token of the cloud in X-Auth-Token.");
         let token = call.head.header("x-auth-token").ok_or_else(refusal)?;
         let member = match self.keystone.known_holder(token, self.store.now()) {
             Some(member) => member,
@@ -455,13 +455,9 @@ async fn prepare(call: &mut Call, operation: &Operation) -> Result<()> {
     }
 }
 
-fn refusal(
-    Error { status, code, message, headers }: Error,
-    api: Api,
-    request: &Request,
-    id: &str,
-) -> Response {
-    if status == 500 {
+fn refusal(Error { code, message, headers }: Error, api: Api, request: &Request, id: &str) -> Response {
+    let status = code.status();
+    if code == Code::InternalError {
         tracing::error!("request {id}, {} {}: {message}", request.method, request.path);
     }
     let response = match api {
@@ -474,7 +470,7 @@ fn refusal(
         Api::Admin => Response::text(
             status,
             "application/json",
-            json!({"Code": code, "Message": message, "RequestId": id}).to_string(),
+            json!({"Code": code.name(), "Message": message, "RequestId": id}).to_string(),
         ),
     };
     headers.into_iter().fold(response, |response, (name, value)| response.with(name, value))

@@ -1,7 +1,7 @@
 //! [`Keystone`]: the cloud's word on EC2 keys and tokens. It is kept for half a minute.
 
 use crate::crypto::Vault;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::encode;
 use crate::signature::{Claim, SigningKey, mismatch, sha256};
 use base64::Engine;
@@ -88,12 +88,12 @@ impl Member {
 }
 
 pub fn unknown_key() -> Error {
-    Error::new(403, "InvalidAccessKeyId", "The access key is not known.")
+    Error::new(Code::InvalidAccessKeyId, "The access key is not known.")
 }
 
 fn unavailable(cause: impl std::fmt::Display) -> Error {
     tracing::warn!("the cloud's identity service: {cause}");
-    Error::new(503, "ServiceUnavailable", "The cloud's identity service does not answer.")
+    Error::new(Code::ServiceUnavailable, "The cloud's identity service does not answer.")
 }
 
 pub struct Keystone {
@@ -201,7 +201,7 @@ impl Keystone {
         match answer.status {
             200 => Member::of(&answer.value()["token"])
                 .inspect(|member| self.keep(sha256(token.as_bytes()), member, now)),
-            401 | 403 | 404 => Err(Error::new(401, "Unauthorized", "The token is not valid.")),
+            401 | 403 | 404 => Err(Error::new(Code::Unauthorized, "The token is not valid.")),
             other => Err(unavailable(other)),
         }
     }

@@ -34,7 +34,7 @@ mod xml;
 
 pub use crypto::Vault;
 pub use download::Download;
-pub use error::{Error, Result};
+pub use error::{Code, Error, Result};
 pub use gateway::{Gateway, Settings, Shared};
 pub use keystone::{CLOUD_SECRET, CloudLink, Transport};
 pub use operations::{Level, OPERATIONS, Operation};

@@ -1,7 +1,7 @@
 //! [`Payload`]: a request's body, decoded and checked against its signature and length.
 
 use crate::chunked::{Chain, Decoder};
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::{Body, Head, hex};
 use crate::signature::{CONTENT_SHA256, Claim, EMPTY_SHA256, SigningKey, UNSIGNED};
 use aws_lc_rs::digest::{Context, SHA256};
@@ -70,7 +70,7 @@ impl Payload {
             let Some(piece) = self.next().await? else { return Ok(all.freeze()) };
             all.extend_from_slice(&piece);
         }
-        Err(Error::new(400, "MaxMessageLengthExceeded", format!("The body may have {max} bytes.")))
+        Err(Error::new(Code::MaxMessageLengthExceeded, format!("The body may have {max} bytes.")))
     }
 }
 
@@ -90,8 +90,7 @@ impl Body for Payload {
                 return Err(Error::incomplete());
             } else if self.hash.take().is_some_and(|(hash, signed)| hex(hash.finish().as_ref()) != signed) {
                 return Err(Error::new(
-                    400,
-                    "XAmzContentSHA256Mismatch",
+                    Code::XAmzContentSHA256Mismatch,
                     format!("The body does not match {CONTENT_SHA256}."),
                 ));
             }

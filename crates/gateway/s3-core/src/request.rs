@@ -1,7 +1,7 @@
 //! [`Request`]: what a client has sent. [`Head`]: the same with its query decoded.
 
 use crate::checksum;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use bytes::Bytes;
 use core::net::IpAddr;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -142,7 +142,7 @@ fn number<T: FromStr>(name: &str, text: &str) -> Result<T> {
 pub(crate) fn decode(text: &str) -> Result<String> {
     let decoded = percent_decode_str(text).decode_utf8().ok().filter(|text| !text.contains('\0'));
     Ok(decoded
-        .ok_or_else(|| Error::new(400, "InvalidURI", "The URI must be UTF-8, without a zero byte."))?
+        .ok_or_else(|| Error::new(Code::InvalidURI, "The URI must be UTF-8, without a zero byte."))?
         .into_owned())
 }
 
@@ -171,7 +171,7 @@ pub(crate) fn check_key(key: &str) -> Result<()> {
     match key.len() {
         1..=KEY_BYTES_MAX if !key.contains('\0') => Ok(()),
         0..=KEY_BYTES_MAX => Err(Error::invalid("A key cannot be empty, or have a zero byte.")),
-        _ => Err(Error::new(400, "KeyTooLongError", format!("A key may have {KEY_BYTES_MAX} bytes."))),
+        _ => Err(Error::new(Code::KeyTooLongError, format!("A key may have {KEY_BYTES_MAX} bytes."))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! AWS's signatures, versions 4 and 2, in a header, a query or a form.
 
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::request::{Head, Request, decode, encode, encode_path, hex};
 use aws_lc_rs::{digest, hmac};
 use base64::Engine;
@@ -62,21 +62,19 @@ pub struct Claim {
 }
 
 pub fn mismatch() -> Error {
-    Error::new(403, "SignatureDoesNotMatch", "The signature is wrong. Check the secret key.")
+    Error::new(Code::SignatureDoesNotMatch, "The signature is wrong. Check the secret key.")
 }
 
 fn malformed(message: &str) -> Error {
-    Error::new(400, "AuthorizationHeaderMalformed", message)
+    Error::new(Code::AuthorizationHeaderMalformed, message)
 }
 
 fn check_skew(time: Option<u64>, now: u64) -> Result<()> {
     match time.ok_or_else(|| Error::denied("The request needs a valid Date or x-amz-date."))?.abs_diff(now) {
         0..=SKEW_MAX_MS => Ok(()),
-        _ => Err(Error::new(
-            403,
-            "RequestTimeTooSkewed",
-            format!("The gateway's time is {}.", clock::iso(now)),
-        )),
+        _ => {
+            Err(Error::new(Code::RequestTimeTooSkewed, format!("The gateway's time is {}.", clock::iso(now))))
+        }
     }
 }
 
@@ -239,7 +237,7 @@ impl Claim {
             fields
         else {
             let message = format!("A URL needs X-Amz-{}, of {VERSION_4}.", names.join(", X-Amz-"));
-            return Err(Error::new(400, "AuthorizationQueryParametersError", message));
+            return Err(Error::new(Code::AuthorizationQueryParametersError, message));
         };
         let expires = expires.parse::<u64>().ok().filter(|seconds| *seconds <= EXPIRES_MAX);
         let expires = expires
@@ -309,7 +307,7 @@ pub mod tests {
 
     fn verdict(request: &Request, hosted: Option<&str>, now: u64) -> Result<(), &'static str> {
         let claim = Claim::of(&mut Head::new(request.clone()).unwrap(), hosted, now);
-        claim.and_then(|claim| claim.unwrap().verify(SECRET)).map(drop).map_err(|e| e.code)
+        claim.and_then(|claim| claim.unwrap().verify(SECRET)).map(drop).map_err(|e| e.code.name())
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use crate::call::{Call, Right, Subject};
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::write::META;
 use crate::ops::{buckets, delete, read, settings, write};
 use crate::request::Head;
@@ -82,7 +82,7 @@ fn wants_json(head: &Head) -> Result<bool> {
     let accepts_lines =
         accept.is_empty() || ["text/plain", "text/*", "*/*"].iter().any(|of| accept.contains(of));
     match accept.contains("application/json") {
-        false if !accepts_lines => Err(Error::new(406, "NotAcceptable", "A listing is JSON or plain text.")),
+        false if !accepts_lines => Err(Error::new(Code::NotAcceptable, "A listing is JSON or plain text.")),
         is_json => Ok(is_json),
     }
 }
@@ -159,7 +159,7 @@ pub async fn put_container(call: &mut Call) -> Result<Response> {
     update_metadata(&call.head, "container", &mut draft.metadata)?;
     match buckets::make(call, draft).await {
         Ok(true) => return Ok(Response::empty(201)),
-        Err(error) if error.status != 409 => return Err(error),
+        Err(error) if error.code.status() != 409 => return Err(error),
         _ => {}
     }
     call.target = call.open_bucket(&call.bucket_name, "").await?;
@@ -204,9 +204,10 @@ pub async fn get_container(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn put_object(call: &mut Call) -> Result<Response> {
-    let mut response = write::put(call)
-        .await
-        .map_err(|e| if e.code == "BadDigest" { Error { status: 422, ..e } } else { e })?;
+    let mut response = write::put(call).await.map_err(|error| match error.code {
+        Code::BadDigest => Error { code: Code::SwiftBadDigest, ..error },
+        _ => error,
+    })?;
     response.answer.status = 201;
     Ok(in_swifts_words(response))
 }

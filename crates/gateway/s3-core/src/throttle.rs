@@ -1,6 +1,6 @@
 //! [`Throttle`]: how much of a gateway one user, or one address without a user, may take.
 
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -82,7 +82,7 @@ impl Throttle {
         if account.debt / 1000 >= rate || account.active >= rates.concurrent {
             let message =
                 format!("A client may send {rate} requests a second, and {} at a time.", rates.concurrent);
-            return Err(Error::new(503, "SlowDown", message).with("retry-after", 1));
+            return Err(Error::new(Code::SlowDown, message).with("retry-after", 1));
         }
         (account.debt, account.active) = (account.debt + 1000, account.active + 1);
         Ok(Permit(self.clone(), client))

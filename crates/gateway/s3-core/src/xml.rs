@@ -197,7 +197,7 @@ mod tests {
             "<a></b>",
             "</a>",
         ] {
-            assert_eq!(Element::parse(text.as_bytes()).unwrap_err().code, "MalformedXML");
+            assert_eq!(Element::parse(text.as_bytes()).unwrap_err().code.name(), "MalformedXML");
         }
         assert!(
             Element::parse(b"\xef\xbb\xbf<?xml version='1.0'?>\r\n<s3:a xmlns:s3='x'/>")

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http::{Reply, Source};
-use s3_core::{Body, Error, Gateway, Request, Response};
+use s3_core::{Body, Code, Error, Gateway, Request, Response};
 use s3_store::LocalFuture;
 use tokio::sync::mpsc;
 
@@ -14,7 +14,7 @@ impl Body for Incoming {
             let Some(body) = &mut self.0 else { return Ok(None) };
             let refusal = |fault: http_core::Fault| {
                 if fault.status == 408 {
-                    Error::new(400, "RequestTimeout", fault.message)
+                    Error::new(Code::RequestTimeout, fault.message)
                 } else {
                     Error::incomplete()
                 }

@@ -1,7 +1,7 @@
 //! [`Admin`]: a command's parameters, and the way to the records that they name.
 
 use crate::crypto::Vault;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use s3_store::Store;
 use s3_store::records::{Bucket, Quota, User, bucket_name, tenant_of};
 use s3_store::registry::{Update, key};
@@ -76,10 +76,10 @@ impl Admin<'_> {
         id: &str,
         change: &dyn Fn(Option<User>) -> Result<Option<User>>,
     ) -> Result<Option<User>> {
-        let pointers = |user: &Option<User>| -> Vec<(String, &'static str)> {
+        let pointers = |user: &Option<User>| -> Vec<(String, Code)> {
             let Some(user) = user else { return Vec::new() };
-            let email = (!user.email.is_empty()).then(|| (key::email(&user.email), "EmailExists"));
-            user.keys.keys().map(|access| (key::access(access), "KeyExists")).chain(email).collect()
+            let email = (!user.email.is_empty()).then(|| (key::email(&user.email), Code::EmailExists));
+            user.keys.keys().map(|access| (key::access(access), Code::KeyExists)).chain(email).collect()
         };
         let apply = async |update: &mut Update<'_>| {
             let old: Option<User> = update.get(&key::user(id)).await?;
@@ -87,7 +87,7 @@ impl Admin<'_> {
             let new = change(old)?;
             for (key, code) in pointers(&new) {
                 if update.get::<String>(&key).await?.is_some() {
-                    return Err(Error::new(409, code, format!("Another user has the {key}.")));
+                    return Err(Error::new(code, format!("Another user has the {key}.")));
                 }
                 update.put(&key, &id);
             }
@@ -96,8 +96,7 @@ impl Admin<'_> {
                 None if update.get::<u64>(&key::count(id)).await?.is_none() => update.remove(&key::user(id)),
                 None => {
                     return Err(Error::new(
-                        409,
-                        "BucketAlreadyExists",
+                        Code::BucketAlreadyExists,
                         "The user has buckets. purge-data deletes them.",
                     ));
                 }

@@ -2,7 +2,7 @@
 
 use super::arguments::{Admin, READ, WRITE, quota_json, sizes_json, time};
 use super::buckets;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use s3_store::records::{BUCKETS_DEFAULT, User};
 use s3_store::registry::key;
 use serde_json::{Value, json};
@@ -58,8 +58,7 @@ fn change_caps(user: &mut User, text: &str, adds: bool) -> Result<()> {
     for cap in text.split(';').filter(|cap| !cap.trim().is_empty()) {
         let invalid = || {
             Error::new(
-                400,
-                "InvalidCapability",
+                Code::InvalidCapability,
                 format!("{cap:?} is not TYPE=read,write with one of {}.", CAPS.join(", ")),
             )
         };
@@ -166,7 +165,7 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
         let mut user = match (old, command) {
             (None, "user create") => admin.need("display-name").and(new_user(&id))?,
             (Some(_), "user create") => {
-                return Err(Error::new(409, "UserAlreadyExists", format!("The user {id} exists.")));
+                return Err(Error::new(Code::UserAlreadyExists, format!("The user {id} exists.")));
             }
             (old, _) => old.ok_or(s3_store::Error::NoSuchUser)?,
         };
@@ -179,7 +178,7 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
                 _ = user
                     .keys
                     .remove(admin.need("access-key")?)
-                    .ok_or_else(|| Error::new(403, "InvalidAccessKeyId", "The user has no such key."))?
+                    .ok_or_else(|| Error::new(Code::InvalidAccessKeyId, "The user has no such key."))?
             }
             _ => change_caps(&mut user, admin.need("user-caps")?, command == "caps add")?,
         }

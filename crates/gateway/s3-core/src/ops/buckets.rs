@@ -3,7 +3,7 @@
 use crate::acl;
 use crate::call::{Call, parse_tag};
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::settings;
 use crate::response::Response;
 use crate::xml::Xml;
@@ -31,7 +31,7 @@ pub fn check_name(name: &str) -> Result<()> {
     }
     let rule =
         "has 3 to 63 small letters, digits, dots and inner hyphens, and is not an address, admin or swift";
-    Err(Error::new(400, "InvalidBucketName", format!("A bucket's name {rule}.")))
+    Err(Error::new(Code::InvalidBucketName, format!("A bucket's name {rule}.")))
 }
 
 /// False if the user has that bucket already, with the same ACL.
@@ -58,8 +58,7 @@ pub async fn create(call: &mut Call) -> Result<Response> {
     let location = call.document.word("LocationConstraint").unwrap_or_default().to_owned();
     if location.len() > REGION_BYTES_MAX {
         return Err(Error::new(
-            400,
-            "InvalidLocationConstraint",
+            Code::InvalidLocationConstraint,
             format!("A region has at most {REGION_BYTES_MAX} bytes."),
         ));
     }

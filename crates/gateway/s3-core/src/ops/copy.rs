@@ -5,7 +5,7 @@ use crate::checksum::{self, Algorithm};
 use crate::clock;
 use crate::crypto::{COPY_SOURCE_SSE, DataKey, SSE};
 use crate::download::Download;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::multipart::open_part;
 use crate::ops::read::{self, quoted, with_encryption, write_checksum};
 use crate::ops::write::{self, Intake};
@@ -166,7 +166,7 @@ pub async fn part(call: &mut Call) -> Result<Response> {
         None => 0..size,
         Some(Some((Some(first), Some(last)))) if first <= last && last < size => first..last + 1,
         Some(Some((Some(first), Some(last)))) if first <= last => {
-            return Err(Error::new(400, "InvalidRange", format!("The source has {size} bytes.")));
+            return Err(Error::new(Code::InvalidCopyRange, format!("The source has {size} bytes.")));
         }
         Some(_) => return Err(Error::invalid("The source's range is bytes=FIRST-LAST.")),
     };

@@ -1,7 +1,7 @@
 //! CORS: a bucket's rules, and their answers to browsers.
 
 use crate::call::Call;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::settings::{set, unset};
 use crate::request::Request;
 use crate::response::Response;
@@ -105,7 +105,7 @@ fn to_xml(rules: &[CorsRule]) -> Response {
 
 pub async fn get(call: &mut Call) -> Result<Response> {
     if call.bucket().cors.is_empty() {
-        Err(unset("NoSuchCORSConfiguration"))
+        Err(unset(Code::NoSuchCORSConfiguration))
     } else {
         Ok(to_xml(&call.bucket().cors))
     }

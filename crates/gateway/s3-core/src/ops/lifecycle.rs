@@ -2,7 +2,7 @@
 
 use crate::call::Call;
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::settings::{set, unset};
 use crate::ops::tags;
 use crate::request::encode;
@@ -133,7 +133,7 @@ fn to_xml(rules: &[LifecycleRule]) -> Response {
 
 pub async fn get(call: &mut Call) -> Result<Response> {
     let rules = &call.bucket().lifecycle;
-    if rules.is_empty() { Err(unset("NoSuchLifecycleConfiguration")) } else { Ok(to_xml(rules)) }
+    if rules.is_empty() { Err(unset(Code::NoSuchLifecycleConfiguration)) } else { Ok(to_xml(rules)) }
 }
 
 pub async fn put(call: &mut Call) -> Result<Response> {

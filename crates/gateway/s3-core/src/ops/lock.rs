@@ -2,7 +2,7 @@
 
 use crate::call::{Call, Right};
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::settings::{unset, update_object};
 use crate::response::Response;
 use crate::xml::Xml;
@@ -71,7 +71,8 @@ pub fn by_default(bucket: &Bucket, now: u64) -> Option<Retention> {
 }
 
 pub async fn get_default(call: &mut Call) -> Result<Response> {
-    let lock = call.bucket().lock.as_ref().ok_or_else(|| unset("ObjectLockConfigurationNotFoundError"))?;
+    let lock =
+        call.bucket().lock.as_ref().ok_or_else(|| unset(Code::ObjectLockConfigurationNotFoundError))?;
     let mut xml = Xml::new("ObjectLockConfiguration");
     xml.put("ObjectLockEnabled", "Enabled").list("Rule", lock.days.or(lock.years), |xml, _| {
         xml.nest("DefaultRetention", |xml| {
@@ -89,7 +90,7 @@ pub async fn put_default(call: &mut Call) -> Result<Response> {
         let default = rule.need("DefaultRetention")?;
         let period = |name, max: i64| match default.value::<i64>(name)? {
             Some(count) if !(1..=max).contains(&count) => {
-                Err(Error::new(400, "InvalidRetentionPeriod", format!("{name} is 1 to {max}.")))
+                Err(Error::new(Code::InvalidRetentionPeriod, format!("{name} is 1 to {max}.")))
             }
             count => Ok(count.map(|count| count as u32)),
         };
@@ -108,14 +109,14 @@ pub async fn put_default(call: &mut Call) -> Result<Response> {
         if bucket.versioning == Some(true) {
             Ok(())
         } else {
-            Err(Error::new(409, "InvalidBucketState", "Object lock needs versioning."))
+            Err(Error::new(Code::InvalidBucketState, "Object lock needs versioning."))
         }
     };
     call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(200))
 }
 
 fn unlocked() -> Error {
-    Error::new(404, "NoSuchObjectLockConfiguration", "The version has no such lock.")
+    Error::new(Code::NoSuchObjectLockConfiguration, "The version has no such lock.")
 }
 
 pub async fn get_retention(call: &mut Call) -> Result<Response> {

@@ -5,7 +5,7 @@ use crate::call::{Call, Right};
 use crate::checksum::{self, Algorithm, bad_digest};
 use crate::clock;
 use crate::crypto::{DataKey, SSE, customer_key};
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::listing::PAGE_MAX;
 use crate::ops::read::{quoted, with_checksum, with_encryption, write_checksum};
 use crate::ops::write::{self, Intake, META};
@@ -202,17 +202,16 @@ fn named_parts(document: &Element, uploaded: &[Part]) -> Result<Vec<Part>> {
             .filter(is_same);
         match (parts.last(), part) {
             (Some(last), _) if last.number >= number => {
-                return Err(Error::new(400, "InvalidPartOrder", "The parts' numbers must ascend."));
+                return Err(Error::new(Code::InvalidPartOrder, "The parts' numbers must ascend."));
             }
             (_, None) => {
                 return Err(Error::new(
-                    400,
-                    "InvalidPart",
+                    Code::InvalidPart,
                     format!("Part {number} was not uploaded with this entity tag and checksum."),
                 ));
             }
             (Some(last), _) if last.size < PART_BYTES_MIN => {
-                return Err(Error::new(400, "EntityTooSmall", "Each part but the last needs 5 MiB."));
+                return Err(Error::new(Code::EntityTooSmall, "Each part but the last needs 5 MiB."));
             }
             (_, Some(part)) => parts.push(part.clone()),
         }

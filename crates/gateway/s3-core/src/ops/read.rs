@@ -5,7 +5,7 @@ use crate::checksum;
 use crate::clock;
 use crate::crypto::{DataKey, SSE};
 use crate::download::Download;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::lifecycle::with_expiration;
 use crate::ops::lock;
 use crate::ops::settings::with_version;
@@ -67,7 +67,7 @@ fn requested_range(request: &Request, version: &Version) -> Result<Option<Range<
         Some((None, Some(length))) => size.saturating_sub(length)..size,
         _ => return Ok(None),
     };
-    let unsatisfiable = Error::new(416, "InvalidRange", format!("The object has {size} bytes."))
+    let unsatisfiable = Error::new(Code::InvalidRange, format!("The object has {size} bytes."))
         .with("content-range", format!("bytes */{size}"));
     if range.is_empty() { Err(unsatisfiable) } else { Ok(Some(range)) }
 }
@@ -81,7 +81,7 @@ fn requested_part(object: &Object, number: usize) -> Result<(Range<u64>, Option<
     if object.version.parts == 0 && number == 1 {
         return Ok((0..object.version.size, object.version.attributes.checksum.clone()));
     }
-    let absent = || Error::new(400, "InvalidPart", "The object has no such part.");
+    let absent = || Error::new(Code::InvalidPart, "The object has no such part.");
     let (part, before) = parts(object).get(..number).and_then(<[Part]>::split_last).ok_or_else(absent)?;
     let start = before.iter().map(|part| part.size).sum();
     Ok((start..start + part.size, part.checksum.clone()))

@@ -2,7 +2,7 @@
 
 use crate::acl::{self, Acl};
 use crate::call::{Call, Right, Subject, acls_disabled, versioned};
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::policy::{POLICY_BYTES_MAX, Policy};
 use crate::response::Response;
 use crate::xml::Xml;
@@ -18,8 +18,8 @@ pub async fn set(call: &Call, status: u16, change: &dyn Fn(&mut Bucket)) -> Resu
     call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(status))
 }
 
-pub fn unset(code: &'static str) -> Error {
-    Error::new(404, code, "The bucket has no such setting.")
+pub fn unset(code: Code) -> Error {
+    Error::new(code, "The bucket has no such setting.")
 }
 
 /// `x-amz-version-id`, where the bucket has versions.
@@ -74,7 +74,7 @@ pub async fn put_versioning(call: &mut Call) -> Result<Response> {
         if is_enabled || bucket.lock.is_none() {
             Ok(())
         } else {
-            Err(Error::new(409, "InvalidBucketState", "A bucket with object lock keeps its versions."))
+            Err(Error::new(Code::InvalidBucketState, "A bucket with object lock keeps its versions."))
         }
     };
     call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(200))
@@ -123,7 +123,7 @@ pub async fn get_policy(call: &mut Call) -> Result<Response> {
     Ok(Response::text(
         200,
         "application/json",
-        call.bucket().policy.clone().ok_or_else(|| unset("NoSuchBucketPolicy"))?,
+        call.bucket().policy.clone().ok_or_else(|| unset(Code::NoSuchBucketPolicy))?,
     ))
 }
 
@@ -162,8 +162,11 @@ const BLOCKS: [&str; 4] =
     ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"];
 
 pub async fn get_public_access(call: &mut Call) -> Result<Response> {
-    let block =
-        call.bucket().public_access.as_ref().ok_or_else(|| unset("NoSuchPublicAccessBlockConfiguration"))?;
+    let block = call
+        .bucket()
+        .public_access
+        .as_ref()
+        .ok_or_else(|| unset(Code::NoSuchPublicAccessBlockConfiguration))?;
     let flags =
         BLOCKS.into_iter().zip([block.blocks_acls, block.ignores_acls, block.blocks_policy, block.restricts]);
     Ok(flags
@@ -199,8 +202,7 @@ pub fn check_private(bucket: &Bucket) -> Result<()> {
     match bucket.grants.iter().flatten().all(|grant| grant.grantee == bucket.owner) {
         true => Ok(()),
         false => Err(Error::new(
-            400,
-            "InvalidBucketAclWithObjectOwnership",
+            Code::InvalidBucketAclWithObjectOwnership,
             "ACLs can be turned off only while the bucket's is private.",
         )),
     }
@@ -208,7 +210,7 @@ pub fn check_private(bucket: &Bucket) -> Result<()> {
 
 pub async fn get_ownership(call: &mut Call) -> Result<Response> {
     let ownership =
-        call.bucket().ownership.as_ref().ok_or_else(|| unset("OwnershipControlsNotFoundError"))?;
+        call.bucket().ownership.as_ref().ok_or_else(|| unset(Code::OwnershipControlsNotFoundError))?;
     Ok(Xml::new("OwnershipControls").nest("Rule", |xml| xml.put("ObjectOwnership", ownership)).into())
 }
 
@@ -229,7 +231,7 @@ const BY_DEFAULT: &str = "ApplyServerSideEncryptionByDefault";
 
 pub async fn get_encryption(call: &mut Call) -> Result<Response> {
     if !call.bucket().is_encrypted {
-        return Err(unset("ServerSideEncryptionConfigurationNotFoundError"));
+        return Err(unset(Code::ServerSideEncryptionConfigurationNotFoundError));
     }
     let mut xml = Xml::new("ServerSideEncryptionConfiguration");
     Ok(xml.nest("Rule", |xml| xml.nest(BY_DEFAULT, |xml| xml.put("SSEAlgorithm", "AES256"))).into())

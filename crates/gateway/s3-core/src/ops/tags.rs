@@ -1,7 +1,7 @@
 //! Tags of buckets and objects.
 
 use crate::call::{Call, Right, TAGS_MAX};
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::settings::{set, unset, update_object, with_version};
 use crate::response::Response;
 use crate::xml::Xml;
@@ -22,8 +22,7 @@ pub fn checked(mut tags: Tags, max: usize) -> Result<Tags> {
         return Ok(tags);
     }
     Err(Error::new(
-        400,
-        "InvalidTag",
+        Code::InvalidTag,
         format!("There may be {max} tags: distinct keys of 1 to 128 characters, and values of up to 256."),
     ))
 }
@@ -37,7 +36,11 @@ fn response(tags: &Tags) -> Response {
 }
 
 pub async fn get_of_bucket(call: &mut Call) -> Result<Response> {
-    if call.bucket().tags.is_empty() { Err(unset("NoSuchTagSet")) } else { Ok(response(&call.bucket().tags)) }
+    if call.bucket().tags.is_empty() {
+        Err(unset(Code::NoSuchTagSet))
+    } else {
+        Ok(response(&call.bucket().tags))
+    }
 }
 
 pub async fn put_on_bucket(call: &mut Call) -> Result<Response> {

@@ -4,7 +4,7 @@ use crate::acl;
 use crate::call::{Call, Guarded, Right, Subject, acls_disabled};
 use crate::checksum::{self, Algorithm, Digester};
 use crate::crypto::{self, BLOCK, DataKey, TAG};
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::ops::lifecycle::with_expiration;
 use crate::ops::read::{REPEATED, entity_tags, quoted, with_checksum, with_encryption};
 use crate::ops::settings::with_version;
@@ -47,8 +47,7 @@ pub fn kept_headers(request: &Request) -> Result<Vec<(String, String)>> {
     }
     if kept.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > HEADERS_BYTES_MAX {
         return Err(Error::new(
-            400,
-            "MetadataTooLarge",
+            Code::MetadataTooLarge,
             format!("An object's headers may have {HEADERS_BYTES_MAX} bytes."),
         ));
     }
@@ -123,7 +122,7 @@ pub struct Intake<'a> {
 }
 
 fn too_large() -> Error {
-    Error::new(400, "EntityTooLarge", "One request may write 5 GiB. Larger objects are uploaded in parts.")
+    Error::new(Code::EntityTooLarge, "One request may write 5 GiB. Larger objects are uploaded in parts.")
 }
 
 /// The request's body, which must end where the request says.
@@ -132,7 +131,7 @@ pub fn take_body(call: &mut Call) -> Result<Payload> {
         && call.head.header("transfer-encoding").is_none()
         && call.head.method != "POST"
     {
-        return Err(Error::new(411, "MissingContentLength", "The request needs a Content-Length."));
+        return Err(Error::new(Code::MissingContentLength, "The request needs a Content-Length."));
     }
     Ok(std::mem::replace(&mut call.payload, Payload::plain(Box::new(Bytes::new()), Some(0), Rc::default())))
 }

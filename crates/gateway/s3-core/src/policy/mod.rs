@@ -3,7 +3,7 @@
 mod check;
 
 use crate::clock;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use s3_store::records::{User, tenant_of};
@@ -153,7 +153,7 @@ struct Statement {
 pub struct Policy(Vec<Statement>);
 
 fn bad(message: impl Into<String>) -> Error {
-    Error::new(400, "MalformedPolicy", message)
+    Error::new(Code::MalformedPolicy, message)
 }
 
 fn strings(value: &Value) -> Result<Vec<String>> {
@@ -522,7 +522,7 @@ mod tests {
             json!({"Resource": "arn:aws:s3:::b/${aws:other}"}),
             json!({"Resource": format!("arn:aws:s3:::*{}", "a".repeat(3000))}),
         ] {
-            assert!(policy(wrong.clone()).is_err_and(|e| e.code == "MalformedPolicy"), "{wrong}");
+            assert!(policy(wrong.clone()).is_err_and(|e| e.code == Code::MalformedPolicy), "{wrong}");
         }
     }
 }

@@ -99,7 +99,7 @@ fn interrupt_purge(command: &'static str, parameters: &[(&str, &str)], purged: u
 
         // The last request may have arrived, and only its answer is lost.
         if let Err(error) = rig.world.block_on(rig.admin_task(command, parameters)) {
-            assert_eq!(error.status, 404, "after {steps} steps: {error:?}");
+            assert_eq!(error.code.status(), 404, "after {steps} steps: {error:?}");
         }
         sweep_and_check(&rig);
 

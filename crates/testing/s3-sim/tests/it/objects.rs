@@ -53,7 +53,7 @@ fn every_range_of_an_encrypted_object_is_right_and_a_changed_byte_is_refused() {
     );
     operate(&rig, chunk(".1").unwrap(), Op::write().write_at(50_000, "xx".into()));
     assert_eq!(
-        rig.finish(rig.begin("alice", request("GET /bucket/key"), "")).unwrap_err().code,
+        rig.finish(rig.begin("alice", request("GET /bucket/key"), "")).unwrap_err().code.name(),
         "InternalError"
     );
 }
