@@ -55,6 +55,11 @@ impl Shared {
     pub fn metrics(&self) -> String {
         self.metrics.lock().unwrap_or_else(PoisonError::into_inner).text()
     }
+
+    fn count(&self, operation: &'static str, status: u16, traffic: &Traffic, micros: u64) {
+        let mut metrics = self.metrics.lock().unwrap_or_else(PoisonError::into_inner);
+        metrics.count(operation, status, traffic, micros);
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,6 +67,47 @@ enum Api {
     S3,
     Swift,
     Admin,
+}
+
+/// What a request's host and path name. An absent part is empty.
+struct Resource<'a> {
+    api: Api,
+    /// Only Swift has one.
+    account: &'a str,
+    bucket: &'a str,
+    key: &'a str,
+}
+
+impl<'a> Resource<'a> {
+    fn parse(path: &'a str, hosted_bucket: Option<&'a str>) -> Resource<'a> {
+        let split = |path: &'a str| path.split_once('/').unwrap_or((path, ""));
+        let relative = path.strip_prefix('/').unwrap_or(path);
+
+        // Under a bucket's own host name each path is a key, also one that looks like another API's.
+        if let Some(bucket) = hosted_bucket {
+            return Resource { api: Api::S3, account: "", bucket, key: relative };
+        }
+
+        if let Some(rest) = path.strip_prefix(SWIFT_ROOT) {
+            let (account, rest) = split(rest);
+            let (bucket, key) = split(rest);
+            return Resource { api: Api::Swift, account, bucket, key };
+        }
+
+        let api = if path.starts_with(admin::ROOT) { Api::Admin } else { Api::S3 };
+        let (bucket, key) = split(relative);
+        Resource { api, account: "", bucket, key }
+    }
+
+    fn level(&self) -> Level {
+        if self.bucket.is_empty() {
+            Level::Service
+        } else if self.key.is_empty() {
+            Level::Bucket
+        } else {
+            Level::Object
+        }
+    }
 }
 
 /// What is known of a request, however far it has come.
@@ -102,9 +148,10 @@ impl Gateway {
 
     /// The same for a request of Swift whose user the caller vouches for, if it names one.
     pub async fn handle_as(&self, user: Option<&str>, request: Request, body: Box<dyn Body>) -> Response {
-        let (began, id) = (self.store.io.time(), format!("{:016X}", self.store.io.draw()));
-        let mut trace = Trace { api: Api::S3, operation: "Unknown", permit: None, received: Rc::default() };
+        let began = self.store.io.time();
+        let id = format!("{:016X}", self.store.io.draw());
         let length = request.header("content-length").and_then(|length| length.parse().ok());
+        let mut trace = Trace { api: Api::S3, operation: "Unknown", permit: None, received: Rc::default() };
         let mut call = Call {
             store: self.store.clone(),
             master: self.master.clone(),
@@ -122,11 +169,16 @@ impl Gateway {
             budget: Default::default(),
             began: self.store.now(),
         };
-        let result = self.run(&mut call, &mut trace, user).await;
-        let code = result.as_ref().err().map(|error| error.code.name());
-        let mut response = result
-            .unwrap_or_else(|error| refusal(error, trace.api, &call.head, &id))
-            .with("x-amz-request-id", &id);
+
+        let (mut response, error_code) = match self.run(&mut call, &mut trace, user).await {
+            Ok(response) => (response, None),
+            Err(error) => {
+                let code = error.code.name();
+                (refusal(error, trace.api, &call.head, &id), Some(code))
+            }
+        };
+
+        response = response.with("x-amz-request-id", &id);
         // No "100 Continue" goes out for an empty body. Debian 12's botocore then misreads the next answer on
         // that connection, and waits for its timeout.
         if length == Some(0) && call.head.header("expect").is_some() {
@@ -137,54 +189,60 @@ impl Gateway {
             response = response
                 .with("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
         }
+
+        // A download outlives this call, and counts against its client's limit until it ends.
         if let Some(download) = &mut response.download {
             download.permit = trace.permit.take();
         }
-        let (status, micros) = (response.answer.status, self.store.io.time().since(began).as_micros() as u64);
+
+        let status = response.answer.status;
+        let micros = self.store.io.time().since(began).as_micros() as u64;
         let traffic = Traffic {
             sent: response.length(),
             received: trace.received.get(),
             requests: 1,
             successes: (status < 400).into(),
         };
-        self.shared.metrics.lock().unwrap_or_else(PoisonError::into_inner).count(
-            trace.operation,
-            status,
-            &traffic,
-            micros,
-        );
+        self.shared.count(trace.operation, status, &traffic, micros);
         self.count_usage(&call, trace.operation, &traffic);
+
         if let Some(log) = &self.settings.access_log {
-            // Not the query, which may have a signature.
+            // The query is left out, since it may have a signature.
             let line = json!({
-                "time": clock::iso(began.as_nanos() / 1_000_000), "id": id, "client": call.head.client, "user": call.user_id(),
-                "operation": trace.operation, "bucket": call.bucket_name, "key": call.key, "status": status, "error": code,
-                "received": traffic.received, "sent": traffic.sent, "microseconds": micros,
+                "time": clock::iso(began.as_nanos() / 1_000_000),
+                "id": id,
+                "client": call.head.client,
+                "user": call.user_id(),
+                "operation": trace.operation,
+                "bucket": call.bucket_name,
+                "key": call.key,
+                "status": status,
+                "error": error_code,
+                "received": traffic.received,
+                "sent": traffic.sent,
+                "microseconds": micros,
             });
             log(&line.to_string());
         }
+
         // An uploaded file is what its type says, whatever it looks like.
         response.with("x-content-type-options", "nosniff")
     }
 
+    /// A request counts for its bucket's owner, or for its user if it has no bucket.
     fn count_usage(&self, call: &Call, operation: &str, traffic: &Traffic) {
-        let Some(owner) =
-            Some(call.bucket().owner.as_str()).filter(|owner| !owner.is_empty()).or(call.user_id())
-        else {
-            return;
-        };
+        let bucket = call.bucket();
+        let owner = if bucket.owner.is_empty() { call.user_id() } else { Some(bucket.owner.as_str()) };
+        let Some(owner) = owner else { return };
+
         let record = UsageRecord {
             owner: owner.to_owned(),
             hour: self.store.now() / 3_600_000 * 3600,
-            bucket: call.bucket().name.clone(),
+            bucket: bucket.name.clone(),
         };
-        self.usage
-            .borrow_mut()
-            .entry(record)
-            .or_default()
-            .entry(operation.to_owned())
-            .or_default()
-            .add(traffic);
+        let mut usage = self.usage.borrow_mut();
+        let by_operation = usage.entry(record).or_default();
+        by_operation.entry(operation.to_owned()).or_default().add(traffic);
     }
 
     /// Stores what was counted for the usage log. What cannot be stored is lost.
@@ -207,63 +265,62 @@ impl Gateway {
             .map(str::to_owned)
     }
 
+    /// Finds the operation, authenticates its sender, checks input and rights, and calls the handler.
     async fn run(&self, call: &mut Call, trace: &mut Trace, vouched: Option<&str>) -> Result<Response> {
         call.head.parameters = crate::request::parse_query(&call.head.query)?;
-        let (hosted, path) = (self.hosted_bucket(&call.head), decode(&call.head.path)?);
-        let (mut rest, mut account) = (path.strip_prefix('/').unwrap_or(&path), "");
-        if hosted.is_none() && path.starts_with(admin::ROOT) {
-            trace.api = Api::Admin;
-        } else if let Some(behind) = path.strip_prefix(SWIFT_ROOT).filter(|_| hosted.is_none()) {
-            (trace.api, (account, rest)) = (Api::Swift, behind.split_once('/').unwrap_or((behind, "")));
-        }
-        let (bucket, key) = hosted
-            .as_deref()
-            .map_or_else(|| rest.split_once('/').unwrap_or((rest, "")), |bucket| (bucket, rest));
-        (call.bucket_name, call.key) = (bucket.to_owned(), key.to_owned());
-        let level = if bucket.is_empty() {
-            Level::Service
-        } else if key.is_empty() {
-            Level::Bucket
-        } else {
-            Level::Object
-        };
+        let hosted = self.hosted_bucket(&call.head);
+        let path = decode(&call.head.path)?;
+
+        let resource = Resource::parse(&path, hosted.as_deref());
+        let level = resource.level();
+        trace.api = resource.api;
+        call.bucket_name = resource.bucket.to_owned();
+        call.key = resource.key.to_owned();
+
+        // Another gateway may have changed a user or a bucket. This validates our caches of them.
         self.store.registry.refresh().await?;
+
         if trace.api == Api::Admin {
             trace.operation = "Admin";
             self.authenticate(call, trace, None).await?;
             return Box::pin(admin::serve(call)).await;
         }
+
         let mut operation = Operation::find(&call.head, level, trace.api == Api::Swift)?;
         trace.operation = operation.name;
-        match operation.name {
-            _ if operation.is_swift() => {
-                Box::pin(self.authenticate_swift(call, trace, account, vouched)).await?
-            }
-            "PostObject" => Box::pin(self.read_form(call, trace)).await?,
-            _ if operation.method == "OPTIONS" => self.admit_preflight(call, trace).await?,
-            _ => self.authenticate(call, trace, hosted.as_deref()).await?,
+
+        if operation.is_swift() {
+            Box::pin(self.authenticate_swift(call, trace, resource.account, vouched)).await?;
+        } else if operation.name == "PostObject" {
+            Box::pin(self.read_form(call, trace)).await?;
+        } else if operation.method == "OPTIONS" {
+            self.admit_preflight(call, trace).await?;
+        } else {
+            self.authenticate(call, trace, hosted.as_deref()).await?;
         }
+
         if level == Level::Object {
             check_key(&call.key)?;
+
             // A signed URL has its headers in the query. Only now may they name a copy's source.
             if call.head.parameters.iter().any(|(name, _)| name.eq_ignore_ascii_case(COPY_SOURCE)) {
                 operation = Operation::find(&call.head, level, operation.is_swift())?;
                 trace.operation = operation.name;
                 if !operation.is_copy() {
-                    return Err(Error::invalid(format!(
-                        "{COPY_SOURCE} is a header, or in a signed URL's PUT."
-                    )));
+                    let message = format!("{COPY_SOURCE} is a header, or in a signed URL's PUT.");
+                    return Err(Error::invalid(message));
                 }
             }
         }
 
-        // All requests of S3, forms, Swift and the web page pass these two checks.
+        // All requests of S3, forms, Swift and the web page pass `inputs::check` and `prepare`.
         inputs::check(&call.head, operation)?;
         if operation.is_swift() {
             call.is_swift = true;
             swift::translate(&mut call.head)?;
         }
         prepare(call, operation).await?;
+
         (operation.run)(call).await
     }
 
@@ -297,11 +354,10 @@ impl Gateway {
     async fn sign_in_member(&self, call: &mut Call, trace: &mut Trace, member: &Member) -> Result<()> {
         let user = match self.store.user(&member.project).await {
             Err(s3_store::Error::NoSuchUser) => {
-                let (id, display_name, key) =
-                    (member.project.clone(), member.project_name.clone(), key::user(&member.project));
+                let key = key::user(&member.project);
                 let new = User {
-                    id,
-                    display_name,
+                    id: member.project.clone(),
+                    display_name: member.project_name.clone(),
                     is_project: true,
                     max_buckets: BUCKETS_DEFAULT,
                     ..User::default()
@@ -322,39 +378,53 @@ impl Gateway {
         Ok(())
     }
 
-    /// A user's own key first, and then the cloud's. A wrong one counts against the client's address.
+    /// Checks a signature: by a user's own key first, and then by the cloud's identity service.
     async fn verify(&self, call: &mut Call, trace: &mut Trace, claim: &Claim) -> Result<Option<SigningKey>> {
-        let stranger = Client::at(call.head.client);
+        let by_address = Client::at(call.head.client);
+
         if let Some(id) = self.store.registry.get::<String>(&key::access(&claim.access)).await? {
             let user = self.store.user(&id).await.map_err(|_| unknown_key())?;
-            let secret =
-                self.master.open(&claim.access, user.keys.get(&claim.access).ok_or_else(unknown_key)?)?;
-            let key = claim.verify(&secret).or_else(|wrong| self.admit(stranger).and(Err(wrong)))?;
-            return self.sign_in(call, trace, user, false).map(|()| key);
+            let encrypted_secret = user.keys.get(&claim.access).ok_or_else(unknown_key)?;
+            let secret = self.master.open(&claim.access, encrypted_secret)?;
+
+            let signing_key = match claim.verify(&secret) {
+                Ok(signing_key) => signing_key,
+                Err(mismatch) => {
+                    // It counts against the sender's address, so that nobody can use up another user's rate.
+                    self.admit(by_address)?;
+                    return Err(mismatch);
+                }
+            };
+            self.sign_in(call, trace, user, false)?;
+            return Ok(signing_key);
         }
+
         let member = match self.keystone.known_signer(claim, self.store.now()) {
             Some(member) => member,
             None => {
-                let (_permit, link) = (
-                    self.admit(stranger)?,
-                    Keystone::link(&self.store, &self.master).await?.ok_or_else(unknown_key)?,
-                );
+                // The sender is still unknown, and its request is about to cost a call to the cloud.
+                let _permit = self.admit(by_address)?;
+                let link = Keystone::link(&self.store, &self.master).await?.ok_or_else(unknown_key)?;
                 Box::pin(self.keystone.signer(&link, claim, self.store.now())).await?
             }
         };
-        Box::pin(self.sign_in_member(call, trace, &member)).await.map(|()| member.signing_key.clone())
+        Box::pin(self.sign_in_member(call, trace, &member)).await?;
+        Ok(member.signing_key.clone())
     }
 
+    /// Verifies the signature of the head. That of the body is checked while the handler reads it.
     async fn authenticate(&self, call: &mut Call, trace: &mut Trace, hosted: Option<&str>) -> Result<()> {
         let claim = Claim::of(&mut call.head, hosted, self.store.now())?;
-        let key = match &claim {
+        let signing_key = match &claim {
             Some(claim) => self.verify(call, trace, claim).await?,
             None => {
+                // An anonymous request goes on: a policy or an ACL may allow it.
                 trace.permit = Some(self.admit(Client::at(call.head.client))?);
                 None
             }
         };
-        call.payload.expect(&call.head, claim.as_ref(), key)
+
+        call.payload.expect(&call.head, claim.as_ref(), signing_key)
     }
 
     async fn authenticate_swift(
@@ -420,22 +490,24 @@ impl Gateway {
     }
 }
 
-/// Reads what an operation's row names, and checks its right.
+/// Loads the bucket, document and object that an operation's row names, and checks its right.
 async fn prepare(call: &mut Call, operation: &Operation) -> Result<()> {
-    if !matches!(operation.needs, Needs::Nothing | Needs::User(_)) {
+    let needs_bucket = !matches!(operation.needs, Needs::Nothing | Needs::User(_));
+    if needs_bucket {
         call.target = call.open_bucket(&call.bucket_name, "x-amz-expected-bucket-owner").await?;
     }
-    // Before the right, since a policy may ask what the document says.
+
+    // The document comes before the right, since a policy may depend on what it says.
     if !operation.document.is_empty() {
-        let (root, body) = (
-            operation.document.trim_end_matches('?'),
-            call.whole_body(operation.selector != "uploadId").await?,
-        );
-        if !body.is_empty() || root == operation.document {
+        let is_optional = operation.document.ends_with('?');
+        let root = operation.document.trim_end_matches('?');
+        let body = call.whole_body(operation.selector != "uploadId").await?;
+        if !body.is_empty() || !is_optional {
             call.document = Element::parse(&body)?;
             inputs::check_document(&call.document, root)?;
         }
     }
+
     match operation.needs {
         Needs::Nothing | Needs::Handler => Ok(()),
         Needs::User(action) if call.who.user.is_some() && call.who.may_try(action) => Ok(()),
@@ -448,30 +520,35 @@ async fn prepare(call: &mut Call, operation: &Operation) -> Result<()> {
             call.check(call.subject(), action, right)
         }
         Needs::Version(action, right) => {
-            call.object =
-                Some(call.open_object(&call.target, &call.key, call.version_id()?, action, right).await?);
+            let version_id = call.version_id()?;
+            call.object = Some(call.open_object(&call.target, &call.key, version_id, action, right).await?);
             Ok(())
         }
     }
 }
 
-fn refusal(Error { code, message, headers }: Error, api: Api, request: &Request, id: &str) -> Response {
+/// An error in the format of the API that was called.
+fn refusal(error: Error, api: Api, request: &Request, id: &str) -> Response {
+    let Error { code, message, headers } = error;
     let status = code.status();
     if code == Code::InternalError {
         tracing::error!("request {id}, {} {}: {message}", request.method, request.path);
     }
-    let response = match api {
+
+    let mut response = match api {
         Api::S3 => {
             let mut xml = Xml::bare("Error");
             xml.put("Code", code).put("Message", message).put("Resource", &request.path).put("RequestId", id);
             Response::text(status, "application/xml", xml.finish())
         }
         Api::Swift => Response::text(status, "text/plain; charset=utf-8", message),
-        Api::Admin => Response::text(
-            status,
-            "application/json",
-            json!({"Code": code.name(), "Message": message, "RequestId": id}).to_string(),
-        ),
+        Api::Admin => {
+            let body = json!({"Code": code.name(), "Message": message, "RequestId": id});
+            Response::text(status, "application/json", body.to_string())
+        }
     };
-    headers.into_iter().fold(response, |response, (name, value)| response.with(name, value))
+    for (name, value) in headers {
+        response = response.with(name, value);
+    }
+    response
 }

@@ -10,12 +10,13 @@ use s3_store::LocalFuture;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Its last [`Body::next`] fails unless all was right.
+/// The last call of [`Body::next`] fails if the length or the signature was wrong. So a handler must read to
+/// the end before it commits anything.
 pub struct Payload {
     body: Box<dyn Body>,
     input: Bytes,
     decoder: Option<Decoder>,
-    /// So far, and as signed.
+    /// The SHA-256 of the bytes so far, and the one that was signed.
     hash: Option<(Context, String)>,
     /// As the request says it.
     pub length: Option<u64>,
@@ -30,25 +31,43 @@ impl Payload {
 
     /// Sets the checks that a request's headers ask for.
     pub fn expect(&mut self, head: &Head, claim: Option<&Claim>, key: Option<SigningKey>) -> Result<()> {
+        // Version 4 in a header always signs a hash of the body. A signed URL is made before the body.
         let signs_body = claim.is_some_and(|claim| claim.scope.is_some() && !claim.is_presigned);
-        let chain =
-            match head.header(CONTENT_SHA256).unwrap_or(if signs_body { EMPTY_SHA256 } else { UNSIGNED }) {
-                UNSIGNED => return Ok(()),
-                "STREAMING-UNSIGNED-PAYLOAD-TRAILER" => None,
-                "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" | "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER" => {
-                    let (claim, key) = claim
-                        .zip(key)
-                        .ok_or_else(|| Error::bad_request("Signed chunks need a signature of version 4."))?;
-                    Some(Chain::new(claim, key))
-                }
-                hash if hash.len() == 64 => {
-                    self.hash = Some((Context::new(&SHA256), hash.to_ascii_lowercase()));
-                    return Ok(());
-                }
-                other => return Err(Error::invalid(format!("{CONTENT_SHA256} cannot be {other:?}."))),
-            };
-        (self.decoder, self.length) =
-            (Some(Decoder::new(chain)), head.header_number("x-amz-decoded-content-length")?);
+        let default_hash = if signs_body { EMPTY_SHA256 } else { UNSIGNED };
+
+        let chunk_signatures = match head.header(CONTENT_SHA256).unwrap_or(default_hash) {
+            UNSIGNED => return Ok(()),
+            "STREAMING-UNSIGNED-PAYLOAD-TRAILER" => None,
+            "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" | "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER" => {
+                let Some((claim, key)) = claim.zip(key) else {
+                    return Err(Error::bad_request("Signed chunks need a signature of version 4."));
+                };
+                Some(Chain::new(claim, key))
+            }
+            hash if hash.len() == 64 => {
+                self.hash = Some((Context::new(&SHA256), hash.to_ascii_lowercase()));
+                return Ok(());
+            }
+            other => return Err(Error::invalid(format!("{CONTENT_SHA256} cannot be {other:?}."))),
+        };
+
+        // The body is aws-chunked, and Content-Length counts its framing too.
+        self.length = head.header_number("x-amz-decoded-content-length")?;
+        self.decoder = Some(Decoder::new(chunk_signatures));
+        Ok(())
+    }
+
+    fn check_at_end(&mut self) -> Result<()> {
+        if self.length.is_some_and(|length| self.received.get() < length) {
+            return Err(Error::incomplete());
+        }
+
+        if let Some((hash, signed)) = self.hash.take()
+            && hex(hash.finish().as_ref()) != signed
+        {
+            let message = format!("The body does not match {CONTENT_SHA256}.");
+            return Err(Error::new(Code::XAmzContentSHA256Mismatch, message));
+        }
         Ok(())
     }
 
@@ -77,24 +96,20 @@ impl Payload {
 impl Body for Payload {
     fn next(&mut self) -> LocalFuture<'_, Result<Option<Bytes>>> {
         Box::pin(async {
-            if let Some(piece) = self.piece().await? {
-                self.received.update(|count| count + piece.len() as u64);
-                self.hash.iter_mut().for_each(|(hash, _)| hash.update(&piece));
-                let is_too_long = self.length.is_some_and(|length| self.received.get() > length);
-                return if is_too_long {
-                    Err(Error::bad_request("The body is longer than the request says."))
-                } else {
-                    Ok(Some(piece))
-                };
-            } else if self.length.is_some_and(|length| self.received.get() < length) {
-                return Err(Error::incomplete());
-            } else if self.hash.take().is_some_and(|(hash, signed)| hex(hash.finish().as_ref()) != signed) {
-                return Err(Error::new(
-                    Code::XAmzContentSHA256Mismatch,
-                    format!("The body does not match {CONTENT_SHA256}."),
-                ));
+            let Some(piece) = self.piece().await? else {
+                self.check_at_end()?;
+                return Ok(None);
+            };
+
+            self.received.update(|count| count + piece.len() as u64);
+            if let Some((hash, _)) = &mut self.hash {
+                hash.update(&piece);
             }
-            Ok(None)
+
+            if self.length.is_some_and(|length| self.received.get() > length) {
+                return Err(Error::bad_request("The body is longer than the request says."));
+            }
+            Ok(Some(piece))
         })
     }
 

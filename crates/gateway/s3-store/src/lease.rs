@@ -34,9 +34,16 @@ pub(crate) struct Lease {
 
 impl Lease {
     pub fn new(store: &Store, bucket: &Rc<Bucket>, name: &str) -> Lease {
-        let (store, bucket, name) = (store.clone(), bucket.clone(), name.to_owned());
-        let id = store.io.draw().max(cls::s3::WRITER + 1);
-        Lease { store, bucket, name, id, parts: Vec::new(), stamp: None, expires: 0, writes: VecDeque::new() }
+        Lease {
+            store: store.clone(),
+            bucket: bucket.clone(),
+            name: name.to_owned(),
+            id: store.io.draw().max(cls::s3::WRITER + 1),
+            parts: Vec::new(),
+            stamp: None,
+            expires: 0,
+            writes: VecDeque::new(),
+        }
     }
 
     /// Makes a transaction depend on the row, and take it away.
@@ -46,19 +53,25 @@ impl Lease {
         transaction.push(Change::Forget(key));
     }
 
-    /// Stores its parts, and a new time.
+    /// Stores the lease's parts, with a new time of expiry.
     pub async fn save(&mut self) -> Result<()> {
         let mut transaction = Transaction::new(&self.store, &self.bucket, &self.name);
-        let (time, stamp) = (self.store.seconds() + self.store.tuning.lease, transaction.commit.stamp);
+        let expires = self.store.seconds() + self.store.tuning.lease;
+        let stamp = transaction.commit.stamp;
         let payload = encode(&self.parts);
-        let row = Row { id: self.id, time, holds_data: true, value: LEASE, payload, ..Row::default() };
+        let row =
+            Row { id: self.id, time: expires, holds_data: true, value: LEASE, payload, ..Row::default() };
+
+        // The new row replaces exactly the old one. If a sweep has made garbage of that, the commit fails.
         self.redeem(&mut transaction);
         transaction.push(Change::Put(transaction.key(table::TASKS, &[self.id]), row));
         transaction.commit.adds = true;
         if !transaction.commit().await? {
             return Err(Error::LeaseExpired);
         }
-        (self.stamp, self.expires) = (Some(stamp), time);
+
+        self.stamp = Some(stamp);
+        self.expires = expires;
         Ok(())
     }
 
@@ -71,19 +84,26 @@ impl Lease {
     pub async fn write(&mut self, object: Object, add: impl FnOnce(Op) -> Op, window: usize) -> Result<()> {
         self.drain(window - 1).await?;
         self.renew().await?;
+
+        // The OSD checks the deadline, since the write may be delayed for any time after it has left us.
         let deadline = if self.store.has(Bug::NoDeadline) { u64::MAX } else { self.expires };
-        self.writes.push_back(self.store.transfer(object, add(call(Op::write(), "before", &deadline))));
+        let guarded = call(Op::write(), "before", &deadline);
+        self.writes.push_back(self.store.transfer(object, add(guarded)));
         Ok(())
     }
 
     /// Waits until at most so many writes are in flight.
     pub async fn drain(&mut self, left: usize) -> Result<()> {
         while self.writes.len() > left {
+            // The write stays in the queue meanwhile. If the request is dropped here, `drop` waits for it.
             let result = self.writes[0].pending.clone().await;
             self.writes.pop_front();
-            result.map_err(
-                |errno| if errno == Errno::ETIMEDOUT { Error::LeaseExpired } else { errno.into() },
-            )?;
+
+            match result {
+                Ok(_) => {}
+                Err(Errno::ETIMEDOUT) => return Err(Error::LeaseExpired),
+                Err(errno) => return Err(errno.into()),
+            }
         }
         Ok(())
     }

@@ -131,19 +131,29 @@ impl History {
         row: Row,
         now: u64,
     ) -> Result<()> {
-        version.sequence = version.sequence.max(self.latest().map_or(0, |latest| latest.sequence + 1));
-        let replaced = self.named.as_ref().filter(|_| version.is_null);
+        // The sequence is this gateway's time, and the latest version may be of one whose clock is ahead.
+        if let Some(latest) = self.latest() {
+            version.sequence = version.sequence.max(latest.sequence + 1);
+        }
+
+        // A name has at most one null version.
+        let replaced = if version.is_null { self.named.as_ref() } else { None };
         if let Some(replaced) = replaced {
             if replaced.version.is_locked(now, false) {
                 return Err(Error::Locked);
             }
             remove(transaction, replaced);
         }
-        let is_demoted = |s: &&Stored| !s.version.is_marker && replaced.is_none_or(|null| null.key != s.key);
-        if let Some(current) = self.newest.first().filter(is_demoted) {
-            let to = place_among_others(transaction, &current.version);
-            transaction.push(Change::Move(current.key.clone(), to, None));
+
+        // The former latest version becomes noncurrent. A delete marker lies among those already.
+        if let Some(current) = self.newest.first()
+            && !current.version.is_marker
+            && replaced.is_none_or(|replaced| replaced.key != current.key)
+        {
+            let noncurrent_key = place_among_others(transaction, &current.version);
+            transaction.push(Change::Move(current.key.clone(), noncurrent_key, None));
         }
+
         add(transaction, version, row);
         Ok(())
     }
@@ -206,8 +216,9 @@ pub(crate) fn replaced_by(version: &Version) -> Option<VersionId> {
 impl Store {
     /// Gives a new version its time and the bucket's kind of id.
     pub(crate) fn stamped(&self, bucket: &Bucket, version: Version) -> Version {
-        let (sequence, is_null) = (self.io.time().as_nanos(), bucket.versioning != Some(true));
-        Version { sequence, modified: sequence / 1_000_000, is_null, ..version }
+        let now_nanos = self.io.time().as_nanos();
+        let is_null = bucket.versioning != Some(true);
+        Version { sequence: now_nanos, modified: now_nanos / 1_000_000, is_null, ..version }
     }
 
     /// A version, or the latest. That may be a delete marker.
@@ -225,7 +236,10 @@ impl Store {
         }
     }
 
-    /// Makes content the latest version of a name.
+    /// Makes staged content the latest version of a name.
+    ///
+    /// Gateways take no locks. The commit is guarded by the rows that it was decided on, and if another
+    /// writer has changed one of them, all is read and decided again.
     pub async fn put(
         &self,
         bucket: &Bucket,
@@ -234,13 +248,16 @@ impl Store {
         content: Staged,
         condition: &Condition,
     ) -> Result<Version> {
-        let draft = Version { id: self.io.draw(), ..version };
+        let unstamped = Version { id: self.io.draw(), ..version };
+
         // The commonest write needs no read: the shard checks that it replaces nothing that would matter.
         let mut is_blind = bucket.versioning.is_none() && *condition == Condition::default();
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
-            let mut version = self.stamped(bucket, draft.clone());
-            if std::mem::take(&mut is_blind) {
+            let mut version = self.stamped(bucket, unstamped.clone());
+
+            if is_blind {
+                // The current version, if any, has neither an id nor a lock, and there are no others.
                 transaction.expect(transaction.key(CURRENT, &[]), 1, None);
                 transaction.expect(transaction.key(VERSIONS, &[]), 1, Some(Vec::new()));
                 add(&mut transaction, &version, content.row());
@@ -251,11 +268,17 @@ impl Store {
                 content.check_lease(leases.first())?;
                 history.put(&mut transaction, &mut version, content.row(), condition)?;
             }
-            content.lease.iter().for_each(|lease| lease.redeem(&mut transaction));
+
+            // The same commit ends the lease, so the data belongs to one of the two rows at each moment.
+            if let Some(lease) = &content.lease {
+                lease.redeem(&mut transaction);
+            }
             if transaction.commit().await? {
                 content.committed();
                 return Ok(version);
             }
+
+            is_blind = false;
         }
     }
 

@@ -66,16 +66,21 @@ impl<'a> Transaction<'a> {
         self.commit.changes.push(change);
     }
 
-    /// False if something that it has read or expected has changed.
+    /// Sends the changes to the name's shard, as one call of the OSD's class `s3`. Returns false, and changes
+    /// nothing, if a row that was read or expected has changed.
     pub async fn commit(self) -> Result<bool> {
         let Transaction { store, bucket, commit } = self;
+
+        // Without RETURNVEC, an OSD returns no output of a write.
         let op = call(Op::write().with_flags(OsdFlags::RETURNVEC), "commit", &commit);
-        let (shard, answer) = match store.on_shard(bucket, &commit.name, op).await {
+        let (shard, reply) = match store.on_shard(bucket, &commit.name, op).await {
+            Ok(done) => done,
             Err(Error::Rados(Errno::ECANCELED)) => return Ok(false),
-            other => other?,
+            Err(error) => return Err(error),
         };
+
         // The commit stands even if a repeated answer lacks its output. The sweep then does what is left.
-        let Committed { has_garbage, counters } = decode(&answer.output(0)).unwrap_or_default();
+        let Committed { has_garbage, counters } = decode(&reply.output(0)).unwrap_or_default();
         if has_garbage {
             store.collect_soon(bucket, shard, &commit.name);
         }

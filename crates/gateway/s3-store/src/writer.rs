@@ -58,38 +58,55 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Adds bytes.
+    /// Adds bytes, and sends each chunk that they fill.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<()> {
-        let chunk = self.blob.chunk as usize;
-        while self.buffer.len() + bytes.len() >= chunk {
-            let (head, rest) = bytes.split_at(chunk - self.buffer.len());
+        let chunk_bytes = self.blob.chunk as usize;
+        while self.buffer.len() + bytes.len() >= chunk_bytes {
+            let (head, rest) = bytes.split_at(chunk_bytes - self.buffer.len());
             self.buffer.extend_from_slice(head);
             self.flush().await?;
-            self.buffer.reserve(chunk);
+            self.buffer.reserve(chunk_bytes);
             bytes = rest;
         }
         self.buffer.extend_from_slice(bytes);
-        if self.lease.stamp.is_some() { self.lease.renew().await } else { Ok(()) }
+
+        // A slow client may need longer for one chunk than the lease lasts.
+        if self.lease.stamp.is_some() {
+            self.lease.renew().await?;
+        }
+        Ok(())
     }
 
+    /// Sends the buffer as the blob's next chunk. It does not wait until that is durable.
     async fn flush(&mut self) -> Result<()> {
-        let (chunk, bytes) = (self.blob.chunks(), std::mem::take(&mut self.buffer).freeze());
+        let index = self.blob.chunks();
+        let bytes = std::mem::take(&mut self.buffer).freeze();
         self.blob.length += bytes.len() as u64;
-        if self.lease.parts.first().is_none_or(|part| part.blob.length < self.blob.length) {
+
+        // The stored lease must name a chunk before it is written, or a crash would leave an orphan. Each
+        // extension costs a commit, so the lease names more than is needed yet.
+        let is_leased = self.lease.parts.first().is_some_and(|part| part.blob.length >= self.blob.length);
+        if !is_leased {
             let doubled = (2 * self.blob.length).max(CHUNKS_FIRST * self.blob.chunk);
-            let length = self.expected.map_or(doubled, |all| all.clamp(self.blob.length, doubled));
+            let length = match self.expected {
+                Some(expected) => expected.clamp(self.blob.length, doubled),
+                None => doubled,
+            };
             self.lease.parts = vec![Part { blob: Blob { length, ..self.blob }, ..Part::default() }];
             self.lease.save().await?;
         }
-        self.lease.write(self.blob.object(chunk), |op| op.write_full(bytes), self.store.window()).await
+
+        self.lease.write(self.blob.object(index), |op| op.write_full(bytes), self.store.window()).await
     }
 
     /// Ends a whole object. If it is small, it will lie in its index entry.
     pub async fn finish(self, part: Part) -> Result<Staged> {
-        match self.blob.length == 0 && self.buffer.len() <= self.store.tuning.inline_bytes {
-            true => Ok(Staged::inline(self.buffer.freeze())),
-            false => self.finish_part(part).await,
+        let is_all_buffered = self.blob.length == 0;
+        if is_all_buffered && self.buffer.len() <= self.store.tuning.inline_bytes {
+            return Ok(Staged::inline(self.buffer.freeze()));
         }
+
+        self.finish_part(part).await
     }
 
     /// Ends a part of an upload.
@@ -98,7 +115,10 @@ impl Writer {
             self.expected = Some(self.blob.length + self.buffer.len() as u64);
             self.flush().await?;
         }
+
+        // No commit may name a chunk that is not durable.
         self.lease.drain(0).await?;
+
         let part = Part { blob: self.blob, holder: WRITER, ..part };
         Ok(Staged { content: Content::Parts(vec![part]), lease: Some(self.lease) })
     }
@@ -118,10 +138,13 @@ impl Store {
         class: &str,
         expected: Option<u64>,
     ) -> Result<Writer> {
-        let (pool, chunk) = (self.data_pool(class).await?, self.tuning.chunk_bytes as u64);
+        let pool = self.data_pool(class).await?;
         if self.io.is_full(self.pool) || self.io.is_full(PoolId(pool)) {
             return Err(Error::Full);
         }
+
+        // The blob's id is random, so an upload never touches the data of the version that it replaces.
+        let chunk = self.tuning.chunk_bytes as u64;
         let blob = Blob { pool, id: (self.io.draw(), self.io.draw()), length: 0, chunk };
         let buffer = BytesMut::with_capacity(expected.unwrap_or(0).min(chunk) as usize);
         Ok(Writer { store: self.clone(), lease: Lease::new(self, bucket, name), blob, expected, buffer })

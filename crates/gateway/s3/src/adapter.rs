@@ -33,13 +33,25 @@ pub async fn respond(
 ) -> Reply {
     let Response { answer, download } = gateway.handle_as(user, request, Box::new(Incoming(body))).await;
     let Some(mut download) = download else { return answer.into() };
-    let (length, (to, pieces)) = (download.length(), mpsc::channel(1));
-    // If this ends early, the client's connection breaks.
+
+    // The channel holds one piece, so a slow client slows the reads from the cluster.
+    let length = download.length();
+    let (sender, pieces) = mpsc::channel(1);
     tokio::task::spawn_local(async move {
-        while let Ok(Some(piece)) =
-            download.next().await.inspect_err(|e| tracing::warn!("a download breaks off: {e}"))
-            && to.send(piece).await.is_ok()
-        {}
+        loop {
+            let piece = match download.next().await {
+                Ok(Some(piece)) => piece,
+                Ok(None) => break,
+                Err(error) => {
+                    // It is too late for a status. The body ends early, which breaks the connection.
+                    tracing::warn!("a download breaks off: {error}");
+                    break;
+                }
+            };
+            if sender.send(piece).await.is_err() {
+                break;
+            }
+        }
     });
     Reply { answer, file: Some(Source { length, pieces }) }
 }

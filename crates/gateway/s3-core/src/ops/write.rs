@@ -1,4 +1,8 @@
-//! Writing objects: what a request says about one, its bytes, and the commit.
+//! `PutObject`, and the steps that it shares with forms, copies, parts of uploads and Swift.
+//!
+//! [`put`] has three steps: [`attributes`] reads the headers, [`take_in`] streams the body into the cluster,
+//! and [`commit`] makes it the key's latest version. No reader sees the data before the commit. If the
+//! request fails or is dropped earlier, the [`Staged`] data becomes garbage.
 
 use crate::acl;
 use crate::call::{Call, Guarded, Right, Subject, acls_disabled};
@@ -18,40 +22,55 @@ use s3_store::records::{Bucket, ENFORCED, STANDARD};
 use s3_store::{Attributes, Condition, Grant, Owner, Part, Staged, Version};
 use std::rc::Rc;
 
-/// Of one request.
+/// The most that one request may write.
 pub const BODY_BYTES_MAX: u64 = 5 << 30;
 pub const META: &str = "x-amz-meta-";
 const HEADERS_BYTES_MAX: usize = 8 << 10;
+const SALT_BYTES: usize = 16;
 
-/// The headers that an object keeps.
+/// The headers that an object keeps, and that a GET sends back.
 pub fn kept_headers(request: &Request) -> Result<Vec<(String, String)>> {
     let mut kept: Vec<(String, String)> = Vec::new();
-    for (name, value) in
-        request.headers.iter().filter(|(name, _)| name.starts_with(META) || REPEATED.contains(&name.as_str()))
-    {
+    for (name, value) in &request.headers {
+        let is_user_metadata = name.starts_with(META);
+        if !is_user_metadata && !REPEATED.contains(&name.as_str()) {
+            continue;
+        }
+
+        // `aws-chunked` describes only the upload. The stored bytes are decoded.
         let mut value = value.clone();
         if name == "content-encoding" && value.contains("aws-chunked") {
-            value = Vec::from_iter(value.split(',').map(str::trim).filter(|coding| *coding != "aws-chunked"))
-                .join(", ");
+            let codings = value.split(',').map(str::trim).filter(|coding| *coding != "aws-chunked");
+            value = codings.collect::<Vec<_>>().join(", ");
         }
-        let is_token =
-            name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte));
+
+        // A form's fields arrive here as headers too, and no HTTP parser has checked those.
+        if !is_valid_header(name, &value) {
+            return Err(Error::invalid(format!("{name:?} or its value cannot be a header.")));
+        }
+        if value.is_empty() && !is_user_metadata {
+            continue;
+        }
+
         match kept.iter_mut().find(|(known, _)| known == name) {
-            _ if !is_token || value.contains(|c: char| c.is_ascii_control() && c != '\t') => {
-                return Err(Error::invalid(format!("{name:?} or its value cannot be a header.")));
-            }
-            _ if value.is_empty() && !name.starts_with(META) => {}
-            Some((_, first)) => first.extend([",", &value]),
+            Some((_, earlier)) => earlier.extend([",", &value]),
             None => kept.push((name.clone(), value)),
         }
     }
-    if kept.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > HEADERS_BYTES_MAX {
-        return Err(Error::new(
-            Code::MetadataTooLarge,
-            format!("An object's headers may have {HEADERS_BYTES_MAX} bytes."),
-        ));
+
+    let bytes: usize = kept.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if bytes > HEADERS_BYTES_MAX {
+        let message = format!("An object's headers may have {HEADERS_BYTES_MAX} bytes.");
+        return Err(Error::new(Code::MetadataTooLarge, message));
     }
     Ok(kept)
+}
+
+fn is_valid_header(name: &str, value: &str) -> bool {
+    let is_token =
+        name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte));
+    let has_control = value.contains(|c: char| c.is_ascii_control() && c != '\t');
+    is_token && !has_control
 }
 
 /// An ACL or tags that come with a new object need the same rights as if they were set later.
@@ -60,6 +79,7 @@ fn check_extra_rights(call: &Call, grants: &acl::Acl, owners: [&Owner; 2], has_t
         |grant: &Grant| grant.name.is_some() && owners.iter().any(|owner| owner.id == grant.grantee);
     let has_acl = acl::has_grant_headers(&call.head)
         || call.head.header("x-amz-acl").is_some_and(|name| name != "private");
+
     if !grants.iter().flatten().all(is_for_owner) {
         call.check(call.subject(), "PutObjectAcl", Right::Bucket("WRITE"))?;
     } else if has_acl {
@@ -73,38 +93,62 @@ fn check_extra_rights(call: &Call, grants: &acl::Acl, owners: [&Owner; 2], has_t
     Ok(())
 }
 
-/// What a request says about a new object, and the key of its data.
-pub async fn attributes(call: &Call) -> Result<(Attributes, Option<DataKey>)> {
-    let (head, bucket, bucket_owner) = (&call.head, call.bucket(), call.bucket_owner().await?);
-    let (canned, given) = (head.header("x-amz-acl"), Some("bucket-owner-full-control"));
-    let owner = match bucket.ownership.as_deref() {
-        Some(ENFORCED) if canned.is_some() && canned != given || acl::has_grant_headers(head) => {
-            return Err(acls_disabled());
+/// The owner of a new object, by the bucket's setting of object ownership.
+fn owner_of_new_object(call: &Call, bucket_owner: &Owner) -> Result<Owner> {
+    let canned_acl = call.head.header("x-amz-acl");
+    let is_for_bucket_owner = canned_acl == Some("bucket-owner-full-control");
+
+    match call.bucket().ownership.as_deref() {
+        Some(ENFORCED) => {
+            let has_other_canned_acl = canned_acl.is_some() && !is_for_bucket_owner;
+            if has_other_canned_acl || acl::has_grant_headers(&call.head) {
+                return Err(acls_disabled());
+            }
+            Ok(bucket_owner.clone())
         }
-        Some(ENFORCED) => bucket_owner.clone(),
-        Some("BucketOwnerPreferred") if canned == given => bucket_owner.clone(),
-        _ => call.requester(),
-    };
-    let grants = acl::from_headers(&call.store, head, &owner, &bucket_owner).await?.flatten();
-    Call::check_acl(bucket, &grants)?;
-    let (retention, legal_hold) = lock::requested(call)?;
-    let class =
-        head.header("x-amz-storage-class").filter(|class| !class.is_empty()).unwrap_or(STANDARD).to_owned();
-    call.store.data_pool(&class).await?;
-    let (encryption, key) =
-        DataKey::create(&*call.store.io, &call.master, head, bucket.is_encrypted)?.unzip();
-    let (headers, tags) = (kept_headers(head)?, tags::checked(call.request_tags()?, tags::OF_OBJECT_MAX)?);
-    check_extra_rights(call, &grants, [&owner, &bucket_owner], !tags.is_empty())?;
-    Ok((
-        Attributes { owner, grants, headers, tags, class, retention, legal_hold, encryption, checksum: None },
-        key,
-    ))
+        Some("BucketOwnerPreferred") if is_for_bucket_owner => Ok(bucket_owner.clone()),
+        _ => Ok(call.requester()),
+    }
 }
 
+/// What a request's headers say about a new object, and the key that encrypts its data, if any.
+pub async fn attributes(call: &Call) -> Result<(Attributes, Option<DataKey>)> {
+    let head = &call.head;
+    let bucket = call.bucket();
+
+    let bucket_owner = call.bucket_owner().await?;
+    let owner = owner_of_new_object(call, &bucket_owner)?;
+    let grants = acl::from_headers(&call.store, head, &owner, &bucket_owner).await?.flatten();
+    Call::check_acl(bucket, &grants)?;
+
+    let (retention, legal_hold) = lock::requested(call)?;
+
+    let class = match head.header("x-amz-storage-class") {
+        None | Some("") => STANDARD.to_owned(),
+        Some(class) => class.to_owned(),
+    };
+    // The pool is not needed yet. The look-up refuses a class that the cluster lacks.
+    call.store.data_pool(&class).await?;
+
+    let (encryption, key) =
+        DataKey::create(&*call.store.io, &call.master, head, bucket.is_encrypted)?.unzip();
+
+    let headers = kept_headers(head)?;
+    let tags = tags::checked(call.request_tags()?, tags::OF_OBJECT_MAX)?;
+    check_extra_rights(call, &grants, [&owner, &bucket_owner], !tags.is_empty())?;
+
+    let attributes =
+        Attributes { owner, grants, headers, tags, class, retention, legal_hold, encryption, checksum: None };
+    Ok((attributes, key))
+}
+
+/// What must hold of the version that the write replaces, at the moment of the commit.
 pub fn condition(call: &Call) -> Condition {
-    let [matches, differs] =
-        ["if-match", "if-none-match"].map(|name| call.head.header(name).map(entity_tags));
+    let matches = call.head.header("if-match").map(entity_tags);
+    let differs = call.head.header("if-none-match").map(entity_tags);
+    // If the policy has allowed the write by the old version's tags, these must not have changed since.
     let tags = call.existing.as_ref().map(|version| version.attributes.tags.clone());
+
     Condition { matches, differs, tags, ..Condition::default() }
 }
 
@@ -125,67 +169,92 @@ fn too_large() -> Error {
     Error::new(Code::EntityTooLarge, "One request may write 5 GiB. Larger objects are uploaded in parts.")
 }
 
-/// The request's body, which must end where the request says.
+/// Moves the body out of the call, so that it can be read while the call is borrowed.
 pub fn take_body(call: &mut Call) -> Result<Payload> {
-    if call.payload.length.is_none()
-        && call.head.header("transfer-encoding").is_none()
-        && call.head.method != "POST"
-    {
+    let is_chunked = call.head.header("transfer-encoding").is_some();
+    // A form's file ends at its boundary.
+    let is_form = call.head.method == "POST";
+    if call.payload.length.is_none() && !is_chunked && !is_form {
         return Err(Error::new(Code::MissingContentLength, "The request needs a Content-Length."));
     }
-    Ok(std::mem::replace(&mut call.payload, Payload::plain(Box::new(Bytes::new()), Some(0), Rc::default())))
+
+    let empty = Payload::plain(Box::new(Bytes::new()), Some(0), Rc::default());
+    Ok(std::mem::replace(&mut call.payload, empty))
 }
 
+/// Streams a body into the cluster, encrypted if there is a key, and verifies its digests.
 pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> {
-    let Intake { body, length, key, number, .. } = intake;
+    let Intake { body, length, is_requests, class, key, algorithm, number } = intake;
+    let is_part = number.is_some();
+    let new_objects = if is_part { 0 } else { 1 };
+
     if length.is_some_and(|length| length > BODY_BYTES_MAX) {
         return Err(too_large());
     }
-    let objects = number.is_none().into();
-    call.store.check_room(call.bucket(), objects, length.unwrap_or(0)).await?;
-    let salt: Bytes = key.and(number).map(|_| crypto::random(&*call.store.io, 16)).unwrap_or_default().into();
+    call.store.check_room(call.bucket(), new_objects, length.unwrap_or(0)).await?;
+
+    // All parts of an upload have one data key, and each counts its blocks from zero. The salt gives each
+    // part a key of its own, so that no nonce is used twice under one key.
+    let salt = if key.is_some() && is_part {
+        Bytes::from(crypto::random(&*call.store.io, SALT_BYTES))
+    } else {
+        Bytes::new()
+    };
     let mut cipher = key.map(|key| key.cipher(&salt, 0));
-    let stored = length.map(|length| length + key.map_or(0, |_| length.div_ceil(BLOCK) * TAG));
-    let mut writer = call.store.writer(call.bucket(), &call.key, intake.class, stored).await?;
-    let (mut digester, mut block, mut size) = (Digester::new(intake.algorithm), Vec::new(), 0);
+
+    let stored_length = match length {
+        Some(length) if key.is_some() => Some(length + length.div_ceil(BLOCK) * TAG),
+        _ => length,
+    };
+    let mut writer = call.store.writer(call.bucket(), &call.key, class, stored_length).await?;
+
+    let mut digester = Digester::new(algorithm);
+    let mut block = Vec::new();
+    let mut size = 0;
     while let Some(mut piece) = body.next().await? {
         size += piece.len() as u64;
         if size > BODY_BYTES_MAX {
             return Err(too_large());
-        } else if length.is_none() {
-            call.store.check_room(call.bucket(), objects, size).await?;
         }
+        if length.is_none() {
+            call.store.check_room(call.bucket(), new_objects, size).await?;
+        }
+
         digester.update(&piece);
-        while let Some(cipher) = cipher.as_mut().filter(|_| !piece.is_empty()) {
-            block.extend_from_slice(&piece.split_to(piece.len().min(BLOCK as usize - block.len())));
-            if block.len() == BLOCK as usize {
-                cipher.seal(&mut block);
-                writer.write(&block).await?;
-                block.clear();
+
+        // Data is encrypted in blocks of one size, so that a range can be read without the rest.
+        if let Some(cipher) = &mut cipher {
+            while !piece.is_empty() {
+                let count = piece.len().min(BLOCK as usize - block.len());
+                block.extend_from_slice(&piece.split_to(count));
+                if block.len() == BLOCK as usize {
+                    cipher.seal(&mut block);
+                    writer.write(&block).await?;
+                    block.clear();
+                }
             }
         }
+        // After encryption the piece is empty. The call then still renews the writer's lease.
         writer.write(&piece).await?;
     }
-    if let Some(cipher) = cipher.as_mut().filter(|_| !block.is_empty()) {
+    if let Some(cipher) = &mut cipher
+        && !block.is_empty()
+    {
         cipher.seal(&mut block);
         writer.write(&block).await?;
     }
-    let (md5, checksum) = digester.finish(intake.is_requests.then_some(&call.head), body)?;
-    // Only now: a gateway forgets after a moment what it has admitted.
-    call.store.admit(call.bucket(), objects, size).await?;
-    let part = Part {
-        number: number.unwrap_or(1),
-        size,
-        md5: key.map_or(md5, |key| key.veil(md5)),
-        checksum,
-        salt,
-        ..Part::default()
-    };
-    let staged = if number.is_some() {
-        writer.finish_part(part.clone()).await?
-    } else {
-        writer.finish(part.clone()).await?
-    };
+
+    let (mut md5, checksum) = digester.finish(is_requests.then_some(&call.head), body)?;
+
+    // Quotas are charged only now. A gateway remembers a charge for seconds, and uploads may take longer.
+    call.store.admit(call.bucket(), new_objects, size).await?;
+
+    if let Some(key) = key {
+        md5 = key.veil(md5);
+    }
+    let part = Part { number: number.unwrap_or(1), size, md5, checksum, salt, ..Part::default() };
+    let staged =
+        if is_part { writer.finish_part(part.clone()).await? } else { writer.finish(part.clone()).await? };
     Ok((staged, part))
 }
 
@@ -197,16 +266,20 @@ async fn bucket_now(call: &Call, staged: &Staged) -> Result<Rc<Bucket>> {
 
     let bucket = call.store.reload(call.bucket()).await?;
     if bucket != *call.bucket() {
-        let of = Guarded::new(bucket.clone())?;
-        call.check(Subject { of: &of, ..call.subject() }, "PutObject", Right::Bucket("WRITE"))?;
+        let reloaded = Guarded::new(bucket.clone())?;
+        let subject = Subject { of: &reloaded, ..call.subject() };
+        call.check(subject, "PutObject", Right::Bucket("WRITE"))?;
     }
     Ok(bucket)
 }
 
+/// Makes staged data the latest version of the call's key.
 pub async fn commit(call: &Call, mut version: Version, staged: Staged) -> Result<Version> {
     let bucket = bucket_now(call, &staged).await?;
-    version.attributes.retention =
-        version.attributes.retention.or_else(|| lock::by_default(&bucket, call.store.now()));
+    if version.attributes.retention.is_none() {
+        version.attributes.retention = lock::by_default(&bucket, call.store.now());
+    }
+
     Ok(call.store.put(&bucket, &call.key, version, staged, &condition(call)).await?)
 }
 
@@ -221,62 +294,66 @@ pub fn version_of(part: Part, attributes: Attributes) -> Version {
 
 /// Adds the headers that tell of a new version.
 pub fn announce(call: &Call, response: Response, version: &Version) -> Response {
-    let response =
-        with_encryption(with_version(response, call.bucket(), version), &call.head, &version.attributes);
+    let response = with_version(response, call.bucket(), version);
+    let response = with_encryption(response, &call.head, &version.attributes);
     with_expiration(response, call.bucket(), &call.key, version)
 }
 
+/// `PutObject`. The gateway has checked the signature and the right to write.
 pub async fn put(call: &mut Call) -> Result<Response> {
-    let (mut body, (attributes, key)) = (take_body(call)?, attributes(call).await?);
-    let (length, algorithm, class) = (body.length, Algorithm::wanted(&call.head)?, &attributes.class);
+    let mut body = take_body(call)?;
+    let (attributes, key) = attributes(call).await?;
+    let algorithm = Algorithm::wanted(&call.head)?;
+
     let intake = Intake {
+        length: body.length,
         body: &mut body,
-        length,
         is_requests: true,
-        class,
+        class: &attributes.class,
         key: key.as_ref(),
         algorithm,
         number: None,
     };
     let (staged, part) = take_in(call, intake).await?;
+
     let version = commit(call, version_of(part, attributes), staged).await?;
+
     let checksum = version.attributes.checksum.as_ref();
-    let response = with_checksum(Response::empty(200).with("etag", quoted(&version.etag)), checksum, 0);
-    Ok(announce(call, response.with_some("x-amz-checksum-type", checksum.map(checksum::type_name)), &version))
+    let response = Response::empty(200).with("etag", quoted(&version.etag));
+    let response = with_checksum(response, checksum, 0);
+    let response = response.with_some("x-amz-checksum-type", checksum.map(checksum::type_name));
+    Ok(announce(call, response, &version))
 }
 
-/// A form's fields are the request's headers by now, and its file is the body.
+/// `PostObject`. The form's fields are the request's headers by now, and its file is the body.
 pub async fn post(call: &mut Call) -> Result<Response> {
     let mut response = put(call).await?;
-    let (head, etag) = (&call.head, response.answer.header("etag").unwrap_or_default().to_owned());
-    let (bucket, key) = (call.bucket().split_name().1, &call.key);
+
+    let head = &call.head;
+    let etag = response.answer.header("etag").unwrap_or_default().to_owned();
+    let (_tenant, bucket) = call.bucket().split_name();
+    let key = &call.key;
     let location = format!("/{}/{}", call.bucket_name, crate::request::encode_path(key));
-    if let Some(url) = head
-        .header("success_action_redirect")
-        .or(head.header("redirect"))
-        .filter(|url| url.starts_with("http"))
+
+    let redirect = head.header("success_action_redirect").or(head.header("redirect"));
+    if let Some(url) = redirect
+        && url.starts_with("http")
     {
-        response.answer.status = 303;
         let separator = if url.contains('?') { '&' } else { '?' };
-        return Ok(response.with(
-            "location",
-            format!("{url}{separator}bucket={bucket}&key={}&etag={}", encode(key), encode(&etag)),
-        ));
+        let target = format!("{url}{separator}bucket={bucket}&key={}&etag={}", encode(key), encode(&etag));
+        response.answer.status = 303;
+        return Ok(response.with("location", target));
     }
-    response.answer.status = head
-        .header("success_action_status")
-        .and_then(|s| s.parse().ok())
-        .filter(|s| [200, 201].contains(s))
-        .unwrap_or(204);
+
+    let requested_status = head.header("success_action_status").and_then(|text| text.parse::<u16>().ok());
+    response.answer.status = match requested_status {
+        Some(status @ (200 | 201)) => status,
+        _ => 204,
+    };
     if response.answer.status == 201 {
         let mut xml = Xml::bare("PostResponse");
-        response.answer.body = xml
-            .put("Location", &location)
-            .put("Bucket", bucket)
-            .put("Key", key)
-            .put("ETag", etag)
-            .finish()
-            .into();
+        xml.put("Location", &location).put("Bucket", bucket).put("Key", key).put("ETag", etag);
+        response.answer.body = xml.finish().into();
         response = response.with("content-type", "application/xml");
     }
     Ok(response.with("location", location))
