@@ -16,8 +16,11 @@ use types::{EntityType, Epoch, Errno, HObject, PgId, SpgId, Utime};
 /// True when the object's hash belongs to another PG than the one that the client names. There, the object
 /// would exist for this client alone. (Stock's OSD never answers such a request.)
 fn is_misplaced(map: &OsdMap, pgid: SpgId, op: &ClientOp) -> bool {
-    let raw = PgId { pool: op.oid.pool, seed: op.oid.hash };
-    map.raw_pg_to_pg(raw).is_some_and(|pg| pg != pgid.pg) && !op.ops.iter().any(|o| o.code.is_pg())
+    let raw_pg = PgId { pool: op.oid.pool, seed: op.oid.hash };
+    let is_elsewhere = map.raw_pg_to_pg(raw_pg).is_some_and(|pg| pg != pgid.pg);
+
+    // A listing names a PG, and no object.
+    is_elsewhere && !op.ops.iter().any(|sub_op| sub_op.code.is_pg())
 }
 
 impl OsdCore {
@@ -25,110 +28,142 @@ impl OsdCore {
         self.sessions.get(&session).map_or(Self::features(), |s| Features(s.peer.features))
     }
 
+    /// Takes an `MOSDOp`: where each read and write of a client enters the OSD.
     pub(crate) fn on_osd_op(&mut self, session: SessionId, msg: &Message, store: &mut dyn ObjectStore) {
-        let Some(m) = self.decoded::<MOsdOp>(msg) else { return self.refuse_unread(session, msg) };
-        let Some(s) = self.sessions.get(&session) else { return }; // gone: nobody to answer
-        let pgid = m.pgid;
-        let addr = s.peer.addr;
+        let Some(request) = self.decoded::<MOsdOp>(msg) else { return self.refuse_unread(session, msg) };
+        // Without its session there is nobody to answer.
+        let Some(client) = self.sessions.get(&session) else { return };
+
+        // A key that equals the name is no key, or one object would have two identities.
+        let locator = &request.locator;
+        let key = if locator.key == request.oid { Default::default() } else { locator.key.clone() };
         let oid = HObject {
-            key: if m.locator.key == m.oid { Default::default() } else { m.locator.key.clone() },
-            name: m.oid.clone(),
-            snap: m.snapid,
-            hash: m.hash,
+            key,
+            name: request.oid.clone(),
+            snap: request.snapid,
+            hash: request.hash,
             max: false,
-            nspace: m.locator.nspace.clone(),
-            pool: m.locator.pool,
-        }
-        .owned();
-        let op = ClientOp {
+            nspace: locator.nspace.clone(),
+            pool: locator.pool,
+        };
+
+        let op = Arc::new(ClientOp {
             session,
             tid: msg.header.tid,
-            reqid: m.request_id(s.peer.name, msg.header.tid),
-            addr,
-            features: s.peer.features,
-            oid,
-            epoch: m.epoch,
-            flags: m.flags.0,
-            mtime: m.mtime,
-            snapc: m.snapc,
-            retry_attempt: m.retry_attempt,
-            ops: m.ops,
-        };
-        if m.epoch > self.map.epoch {
-            self.wait(m.epoch, pgid, Arc::new(op), self.now, store);
-            return self.subscribe_maps();
+            reqid: request.request_id(client.peer.name, msg.header.tid),
+            addr: client.peer.addr,
+            features: client.peer.features,
+            // The name lives on in the PG's log. As a slice it would keep the message's whole buffer alive.
+            oid: oid.owned(),
+            epoch: request.epoch,
+            flags: request.flags.0,
+            mtime: request.mtime,
+            snapc: request.snapc,
+            retry_attempt: request.retry_attempt,
+            ops: request.ops,
+        });
+
+        // The client's newer map may move the PG, or blocklist somebody. Nothing is decided without it.
+        if request.epoch > self.map.epoch {
+            self.wait(request.epoch, request.pgid, op, self.now, store);
+            self.subscribe_maps();
+            return;
         }
-        self.share_map(session, m.epoch, store);
-        self.run_op(pgid, Arc::new(op), self.now, store);
+
+        self.share_map(session, request.epoch, store);
+        self.run_op(request.pgid, op, self.now, store);
     }
 
-    /// An op that came at `since`, on a map that we have.
+    /// Checks an op whose map we have, and gives it to its PG. It arrived at `since`.
     fn run_op(&mut self, pgid: SpgId, op: Arc<ClientOp>, since: Utime, store: &mut dyn ObjectStore) {
         let pgid = self.shard_for(pgid.pg);
+
         // The blocklist also fences a replaced MDS or manager. OSDs read from each other whatever it says.
-        let is_from_osd =
-            || self.sessions.get(&op.session).is_some_and(|s| s.peer.name.kind == EntityType::OSD);
-        if self.map.is_blocklisted(&op.addr) && !is_from_osd() {
+        if self.map.is_blocklisted(&op.addr) && !self.is_osd_session(op.session) {
             return self.refuse_op(pgid, &op, Errno::ESHUTDOWN);
         }
+
+        // Caps are checked against the PG's pool, so the object must be of that pool.
         if op.oid.pool != pgid.pg.pool {
             return self.refuse_op(pgid, &op, Errno::EINVAL);
         }
         match self.allowed(pgid, &op) {
             Ok(true) => {}
             Ok(false) => {
-                let entity =
-                    self.sessions.get(&op.session).map(|s| s.peer.entity.clone()).unwrap_or_default();
+                let client = self.sessions.get(&op.session);
+                let entity = client.map(|client| client.peer.entity.clone()).unwrap_or_default();
                 self.log(LogLevel::Debug, format!("{entity}: no caps for {} in {pgid}", op.oid));
                 return self.refuse_op(pgid, &op, Errno::EPERM);
             }
-            Err(e) => return self.refuse_op(pgid, &op, e),
+            Err(errno) => return self.refuse_op(pgid, &op, errno),
         }
+
         let pool = self.map.pool(pgid.pg.pool);
-        if is_misplaced(&self.map, pgid, &op) || pool.is_some_and(|p| pgid.pg.seed >= p.pg_num) {
-            if pool.is_some_and(|p| op.epoch < p.last_change) {
+        let is_beyond_pg_num = pool.is_some_and(|pool| pgid.pg.seed >= pool.pg_num);
+        if is_misplaced(&self.map, pgid, &op) || is_beyond_pg_num {
+            if pool.is_some_and(|pool| op.epoch < pool.last_change) {
                 // The PG was split or merged since the client's map: every client sends again then.
-                return self.out.push(OsdEffect::Dropped { session: op.session, tid: op.tid });
+                self.out.push(OsdEffect::Dropped { session: op.session, tid: op.tid });
+                return;
             }
             self.log(LogLevel::Debug, format!("{pgid} does not contain {}", op.oid));
             return self.refuse_op(pgid, &op, Errno::ENXIO);
         }
-        if self.pgs.get(&pgid).is_some_and(|s| s.pg.state() != pg::PgState::Gone) {
-            self.tracker.started(&op, pgid, since);
-            return self.pg_event(pgid, PgEvent::ClientOp(op), store);
+
+        let has_pg = self.pgs.get(&pgid).is_some_and(|slot| slot.pg.state() != pg::PgState::Gone);
+        if !has_pg {
+            return self.on_op_without_pg(pgid, op, since, store);
         }
+
+        self.tracker.started(&op, pgid, since);
+        self.pg_event(pgid, PgEvent::ClientOp(op), store);
+    }
+
+    fn is_osd_session(&self, session: SessionId) -> bool {
+        self.sessions.get(&session).is_some_and(|session| session.peer.name.kind == EntityType::OSD)
+    }
+
+    fn on_op_without_pg(
+        &mut self,
+        pgid: SpgId,
+        op: Arc<ClientOp>,
+        since: Utime,
+        store: &mut dyn ObjectStore,
+    ) {
         let placement = crate::view::MapView(self.map.clone()).placement(pgid.pg);
         if placement.acting_primary == Some(self.cfg.whoami) {
-            // Ours by the map, but not created yet: it comes.
+            // The PG is ours by the map, and is yet to be created.
             self.wait(Epoch(0), pgid, op, since, store);
         } else if op.accepts_any_copy() {
+            // EAGAIN sends a replica read to the primary.
             self.refuse_op(pgid, &op, Errno::EAGAIN);
         } else if op.epoch >= self.map.epoch {
-            // It has our map and asks us all the same: no newer map will tell it better.
+            // The client has our map and chose us all the same. No newer map will correct it.
             self.refuse_op(pgid, &op, Errno::ENXIO);
         } else {
-            // It was given our map when it asked, and finds another primary in it than us: every client sends
-            // again then.
+            // The client was sent our map. It finds another primary there, and resends by itself.
             self.out.push(OsdEffect::Dropped { session: op.session, tid: op.tid });
         }
     }
 
-    /// The session's caps against what the op does.
+    /// True if the session's caps allow all that the op does.
     fn allowed(&self, pgid: SpgId, op: &ClientOp) -> Result<bool, Errno> {
-        let Some(s) = self.sessions.get(&op.session) else { return Ok(false) };
-        if s.allow_all {
+        let Some(client) = self.sessions.get(&op.session) else { return Ok(false) };
+        if client.allow_all {
             return Ok(true);
         }
+
         let class = osd_ops::classify(&op.ops)?;
         let Some(pool) = self.map.pool(pgid.pg.pool) else { return Ok(true) };
+
         let calls: Vec<ClassCall<'_>> = class
             .class_calls
             .iter()
-            .map(|c| ClassCall {
-                class: &c.class,
-                method: &c.method,
-                read: c.reads,
-                write: c.writes,
+            .map(|call| ClassCall {
+                class: &call.class,
+                method: &call.method,
+                read: call.reads,
+                write: call.writes,
                 allowed_list: true,
             })
             .collect();
@@ -143,7 +178,8 @@ impl OsdCore {
             may_write: class.may_write,
             classes: &calls,
         };
-        Ok(s.caps.is_capable(&info, &op.addr))
+
+        Ok(client.caps.is_capable(&info, &op.addr))
     }
 
     fn wait(
@@ -194,14 +230,17 @@ impl OsdCore {
         }
     }
 
-    /// Sends a client the maps that it lacks, once for each.
-    fn share_map(&mut self, session: SessionId, has: Epoch, store: &dyn ObjectStore) {
-        let newest = self.map.epoch;
-        let Some(s) = self.sessions.get_mut(&session) else { return };
-        let have = has.max(s.last_map);
-        s.last_map = have.max(newest);
-        if have < newest
-            && let Some(maps) = self.maps_since(have, store)
+    /// Sends a client the maps that it lacks, each only once.
+    fn share_map(&mut self, session: SessionId, op_epoch: Epoch, store: &dyn ObjectStore) {
+        let our_epoch = self.map.epoch;
+        let Some(client) = self.sessions.get_mut(&session) else { return };
+
+        // Its ops carry the old epoch until the maps that we have sent arrive.
+        let client_epoch = op_epoch.max(client.last_map);
+        client.last_map = client_epoch.max(our_epoch);
+
+        if client_epoch < our_epoch
+            && let Some(maps) = self.maps_since(client_epoch, store)
         {
             self.send(session, maps);
         }

@@ -209,20 +209,25 @@ impl OsdCore {
         }
     }
 
+    /// Turns a PG's reply into an `MOSDOpReply`.
     fn reply_client(&mut self, pgid: SpgId, reply: ClientReply) {
+        // The source of a copy-from was read on this very OSD.
         if reply.op.session == crate::copies::OURSELVES {
             return self.on_own_reply(reply);
         }
+
         let op = &reply.op;
         let out_bytes = reply.outputs.iter().map(|(_, data)| data.len() as u64).sum();
         self.tracker.finished(op.session, op.tid, out_bytes, self.now);
-        let ops = op
-            .ops
-            .iter()
-            .zip(reply.outputs)
-            .map(|(o, (rval, data))| OpReply { op: messages::OsdOp { data, ..o.clone() }, rval })
-            .collect();
-        let mut m = MOsdOpReply {
+
+        // The reply repeats each op of the request, with its output in the place of its input.
+        let with_output = |(sub_op, (rval, data)): (&messages::OsdOp, _)| OpReply {
+            op: messages::OsdOp { data, ..sub_op.clone() },
+            rval,
+        };
+        let ops = op.ops.iter().zip(reply.outputs).map(with_output).collect();
+
+        let mut payload = MOsdOpReply {
             oid: op.oid.name.clone(),
             pgid: pgid.pg,
             flags: messages::OsdFlags(op.flags | reply.flags),
@@ -235,9 +240,9 @@ impl OsdCore {
             user_version: 0,
             redirect: None,
         };
-        m.set_versions(reply.version, reply.user_version);
-        let features = self.session_features(op.session);
-        let msg = Message::new(&m, features).with_tid(op.tid);
+        payload.set_versions(reply.version, reply.user_version);
+
+        let msg = Message::new(&payload, self.session_features(op.session)).with_tid(op.tid);
         self.send(op.session, msg);
     }
 

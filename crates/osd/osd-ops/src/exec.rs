@@ -150,57 +150,59 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.info.size = size;
     }
 
-    pub(crate) fn write(&mut self, x: &Extent, data: &Bytes) -> Result<(), Errno> {
+    /// `CEPH_OSD_OP_WRITE`. CephFS's clients and its MDS reach an object in any order, so each extent carries
+    /// the number of the file's last truncation that its sender knows.
+    pub(crate) fn write(&mut self, extent: &Extent, data: &Bytes) -> Result<(), Errno> {
         self.user_modify = true;
-        if x.length != data.len() as u64 {
+        let offset = extent.offset;
+        if extent.length != data.len() as u64 {
             return Err(Errno::EINVAL);
         }
-        let mut data = data.clone();
-        let seq = self.info.truncate_seq;
-        let off = x.offset;
-        if self
-            .append_alignment()
-            .is_some_and(|alignment| off != self.info.size || !off.is_multiple_of(alignment))
+        if let Some(alignment) = self.append_alignment()
+            && (offset != self.info.size || !offset.is_multiple_of(alignment))
         {
             return Err(Errno::EOPNOTSUPP);
         }
-        // A range that no client may write is refused before anything is done.
-        self.check_range(off, x.length)?;
-        if seq != 0 && seq > x.truncate_seq && off + x.length > self.info.size {
-            // An old write that arrives behind the truncation: what it would grow is cut off.
-            data.truncate(self.info.size.saturating_sub(off) as usize);
+        self.check_range(offset, extent.length)?;
+
+        let mut data = data.clone();
+        let object_seq = self.info.truncate_seq;
+        if object_seq > extent.truncate_seq && offset + extent.length > self.info.size {
+            // The write is older than a truncation, so it must not grow the object again.
+            data.truncate(self.info.size.saturating_sub(offset) as usize);
         }
-        if x.truncate_seq > seq {
-            // A write that arrives before its truncation: do that first.
-            if self.visible() && x.truncate_size != self.info.size {
-                self.check_range(0, x.truncate_size)?;
-                if self.info.size > x.truncate_size {
-                    self.modified.insert(x.truncate_size, self.info.size - x.truncate_size);
+        if extent.truncate_seq > object_seq {
+            // The write has overtaken its truncation, so that is done first.
+            if self.visible() && extent.truncate_size != self.info.size {
+                self.check_range(0, extent.truncate_size)?;
+                if self.info.size > extent.truncate_size {
+                    self.modified.insert(extent.truncate_size, self.info.size - extent.truncate_size);
                 }
-                self.work.truncate(x.truncate_size);
-                self.set_size(x.truncate_size);
+                self.work.truncate(extent.truncate_size);
+                self.set_size(extent.truncate_size);
                 self.modify = true;
             }
-            self.info.truncate_seq = x.truncate_seq;
-            self.info.truncate_size = x.truncate_size;
+            self.info.truncate_seq = extent.truncate_seq;
+            self.info.truncate_size = extent.truncate_size;
         }
+
         self.make_exist();
-        let len = data.len() as u64;
-        if len == 0 {
-            if off > self.info.size {
-                self.work.truncate(off);
-                self.set_size(off);
+        let length = data.len() as u64;
+        if length > 0 {
+            self.work.write(offset, data);
+            self.modified.insert(offset, length);
+            if offset + length > self.info.size {
+                self.set_size(offset + length);
             }
-        } else {
-            self.work.write(off, data);
-            self.modified.insert(off, len);
-            if off + len > self.info.size {
-                self.set_size(off + len);
-            }
+        } else if offset > self.info.size {
+            // Even an empty write extends the object to its offset.
+            self.work.truncate(offset);
+            self.set_size(offset);
         }
+
         self.info.clear_data_digest();
         self.stats.num_wr += 1;
-        self.stats.num_wr_kb += kib(len);
+        self.stats.num_wr_kb += kib(length);
         Ok(())
     }
 

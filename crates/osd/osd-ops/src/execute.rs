@@ -22,231 +22,295 @@ fn failed(ops: usize, errno: i32) -> OpOutcome {
     OpOutcome { result: -errno, ops: vec![OpResult::default(); ops], ..OpOutcome::default() }
 }
 
-/// Runs the vector `ops` of one message on the object of `obc` (already resolved for the snapshot that it
-/// reads). `class` is what [`crate::classify`] said of the same vector.
+/// Runs the ops of one request on an object, which is already resolved for the snapshot that it reads.
+/// `class` is what [`crate::classify`] said of the same ops.
+///
+/// It only reads the store. A write comes back as one transaction with its log entries, so a request's ops
+/// take effect together or not at all.
 pub fn execute(env: &mut OpEnv<'_>, obc: &ObjectContext, class: &OpClass, ops: &[OsdOp]) -> OpOutcome {
+    if let Some(refusal) = refusal(env, obc, class, ops) {
+        return refusal;
+    }
     let writes = class.writes();
-    let refuse = |env: &OpEnv<'_>, e: Errno| OpOutcome {
-        user_version: env.last_user_version,
-        ..failed(ops.len(), e.code())
-    };
-    if !writes && !obc.exists {
-        // Without a version, as stock. `cephfs-data-scan` aborts on one.
-        return failed(ops.len(), Errno::ENOENT.code());
-    }
-    if env.msg_flags.has(OsdFlags::FLUSH) {
-        // A cache's own: there is none.
-        return refuse(env, Errno::EINVAL);
-    }
-    let hidden = obc.info.is_whiteout() && env.snapid != SnapId::SNAPDIR;
-    if !writes && hidden && !ops.iter().any(|op| op.code.is_cache()) {
-        return refuse(env, Errno::ENOENT);
-    }
-    if writes {
-        if env.snapid != SnapId::HEAD || !obc.oid.is_head() || !env.snapc.is_valid() {
-            return failed(ops.len(), Errno::EINVAL.code());
-        }
-        if env.msg_flags.has(OsdFlags::ORDERSNAP) && env.snapc.seq < obc.snapset.seq {
-            return failed(ops.len(), EOLDSNAPC);
-        }
-    }
-    // Patches for later reads are only kept when there can be some.
-    let track = (ops.len() > 1 && class.reads()) || class.class_write;
-    let mut x = Exec::new(env, obc, track);
+
+    // An op must see what earlier ops of its request have written. That is tracked only if one may read.
+    let tracks_writes = (ops.len() > 1 && class.reads()) || class.class_write;
+    let mut exec = Exec::new(env, obc, tracks_writes);
+
     let mut results = vec![OpResult::default(); ops.len()];
-    let mut fetches = Vec::new();
     let mut result = 0;
-    for (i, op) in ops.iter().enumerate() {
-        match ops::run(&mut x, i, op) {
-            Ok(OpAnswer::Done(rval, out)) => results[i] = OpResult { rval, out },
-            Ok(OpAnswer::Fetch(request)) => {
-                // The rest decides on the content, so it waits, too.
-                fetches.push(request);
-                break;
+    for (index, op) in ops.iter().enumerate() {
+        match ops::run(&mut exec, index, op) {
+            Ok(OpAnswer::Done(rval, out)) => results[index] = OpResult { rval, out },
+            // The later ops depend on the copy's source, so they wait for it too.
+            Ok(OpAnswer::Fetch(source)) => {
+                return OpOutcome { copy_from: vec![source], ops: results, ..OpOutcome::default() };
             }
-            Err(e) => results[i].rval = e.negated(),
+            Err(errno) => results[index].rval = errno.negated(),
         }
-        x.subops += 1;
-        result = results[i].rval;
-        if result < 0 && !x.work.missed.get() {
-            if !op.flags.has(OpFlags::FAILOK) || result == Errno::EAGAIN.negated() {
+        exec.subops += 1;
+        result = results[index].rval;
+
+        // After a cache miss this run will be discarded. It goes on, so that all reads are fetched together.
+        if result < 0 && !exec.work.missed.get() {
+            let may_fail = op.flags.has(OpFlags::FAILOK) && result != Errno::EAGAIN.negated();
+            if !may_fail {
                 break;
             }
             result = 0;
         }
     }
-    let bad_object = x.work.bad.get().then(|| obc.oid.clone());
-    if !fetches.is_empty() {
-        return OpOutcome { copy_from: fetches, ops: results, ..OpOutcome::default() };
-    }
-    let mut out = OpOutcome { result, ops: results, bad_object, ..OpOutcome::default() };
-    out.version = obc.info.version;
-    out.user_version = obc.info.user_version;
+
+    let mut outcome = OpOutcome {
+        result,
+        ops: results,
+        bad_object: exec.work.bad.get().then(|| obc.oid.clone()),
+        version: obc.info.version,
+        user_version: obc.info.user_version,
+        ..OpOutcome::default()
+    };
+
     if result < 0 {
-        out.log_error_only = writes;
+        outcome.log_error_only = writes;
         if !writes {
-            // As stock: a read that fails tells no version. But absence comes with the PG's newest.
-            out.user_version = if result == Errno::ENOENT.negated() { x.env.last_user_version } else { 0 };
+            // As in stock, a read that fails tells no version, but ENOENT comes with the PG's newest.
+            let is_absent = result == Errno::ENOENT.negated();
+            outcome.user_version = if is_absent { exec.env.last_user_version } else { 0 };
         }
-        return out;
+        return outcome;
     }
-    if !x.modify && x.work.txn.is_empty() {
-        out.log_error_only = writes;
-        out.stats = x.stats;
-        out.watch = x.watch;
-        return out;
+
+    let changes_nothing = !exec.modify && exec.work.txn.is_empty();
+    if changes_nothing {
+        outcome.log_error_only = writes;
+        outcome.stats = exec.stats;
+        outcome.watch = exec.watch;
+        return outcome;
     }
-    if x.env.full != PoolFull::No && (x.stats.num_bytes > 0 || x.stats.num_objects > 0) {
-        let privileged = x.env.reqid.name.kind == EntityType::MDS
-            || x.env.msg_flags.has(OsdFlags::FULL_FORCE)
-            || moves_image_to_trash(ops);
-        if !privileged {
-            if !x.env.msg_flags.has(OsdFlags::FULL_TRY) {
-                return OpOutcome { drop_full: true, ..failed(ops.len(), Errno::EAGAIN.code()) };
-            }
-            let e = if x.env.full == PoolFull::Quota { Errno::EDQUOT } else { Errno::ENOSPC };
-            out.result = e.negated();
-            out.log_error_only = true;
-            return out;
+
+    let grows = exec.stats.num_bytes > 0 || exec.stats.num_objects > 0;
+    if exec.env.full != PoolFull::No && grows && !may_grow_full_pool(exec.env, ops) {
+        // Only a client that says FULL_TRY wants an error. Others resend when the pool has space again.
+        if !exec.env.msg_flags.has(OsdFlags::FULL_TRY) {
+            return OpOutcome { drop_full: true, ..failed(ops.len(), Errno::EAGAIN.code()) };
         }
+
+        let errno = if exec.env.full == PoolFull::Quota { Errno::EDQUOT } else { Errno::ENOSPC };
+        outcome.result = errno.negated();
+        outcome.log_error_only = true;
+        return outcome;
     }
-    finish(x, &mut out);
-    if out.result >= 0 {
-        limit_reply(&mut out, env);
+
+    finish(exec, &mut outcome);
+    if outcome.result >= 0 {
+        limit_reply(&mut outcome, env);
     }
-    out
+    outcome
 }
 
-/// Limits the output of a write: there is none, unless the client asked for it and it is short.
-fn limit_reply(out: &mut OpOutcome, env: &OpEnv<'_>) {
-    if env.msg_flags.has(OsdFlags::RETURNVEC) {
-        for r in out.ops.iter_mut().filter(|r| r.out.len() as u64 > env.limits.write_op_reply_len_max) {
-            // The write stands, as in stock: only the answer is refused.
-            out.result = Errno::EOVERFLOW.negated();
-            *r = OpResult { rval: out.result, out: Bytes::new() };
+/// The outcome of a request that fails before any of its ops has run.
+fn refusal(env: &OpEnv<'_>, obc: &ObjectContext, class: &OpClass, ops: &[OsdOp]) -> Option<OpOutcome> {
+    let writes = class.writes();
+    let with_pg_version =
+        |errno: Errno| OpOutcome { user_version: env.last_user_version, ..failed(ops.len(), errno.code()) };
+
+    if !writes && !obc.exists {
+        // Without a version, as in stock. `cephfs-data-scan` aborts on one.
+        return Some(failed(ops.len(), Errno::ENOENT.code()));
+    }
+
+    // The flag belongs to cache tiers, and there are none.
+    if env.msg_flags.has(OsdFlags::FLUSH) {
+        return Some(with_pg_version(Errno::EINVAL));
+    }
+
+    // A whiteout is a deleted head that stays for its clones.
+    let is_hidden = obc.info.is_whiteout() && env.snapid != SnapId::SNAPDIR;
+    if !writes && is_hidden && !ops.iter().any(|op| op.code.is_cache()) {
+        return Some(with_pg_version(Errno::ENOENT));
+    }
+
+    if writes {
+        if env.snapid != SnapId::HEAD || !obc.oid.is_head() || !env.snapc.is_valid() {
+            return Some(failed(ops.len(), Errno::EINVAL.code()));
         }
-    } else {
-        out.result = 0;
-        out.ops.iter_mut().for_each(|r| r.out = Bytes::new());
+        if env.msg_flags.has(OsdFlags::ORDERSNAP) && env.snapc.seq < obc.snapset.seq {
+            return Some(failed(ops.len(), EOLDSNAPC));
+        }
+    }
+    None
+}
+
+/// True for the writes that a full pool still takes. Deleting a file or an image begins with such a write.
+fn may_grow_full_pool(env: &OpEnv<'_>, ops: &[OsdOp]) -> bool {
+    env.reqid.name.kind == EntityType::MDS
+        || env.msg_flags.has(OsdFlags::FULL_FORCE)
+        || moves_image_to_trash(ops)
+}
+
+/// Limits the output of a write: there is none, unless the client asked for it and it is short. A resent
+/// write must get the same reply, so the PG's log has to keep whatever is returned here.
+fn limit_reply(outcome: &mut OpOutcome, env: &OpEnv<'_>) {
+    if !env.msg_flags.has(OsdFlags::RETURNVEC) {
+        outcome.result = 0;
+        for op_result in &mut outcome.ops {
+            op_result.out = Bytes::new();
+        }
+        return;
+    }
+
+    for op_result in &mut outcome.ops {
+        if op_result.out.len() as u64 > env.limits.write_op_reply_len_max {
+            // The write stands: only the answer is refused.
+            outcome.result = Errno::EOVERFLOW.negated();
+            *op_result = OpResult { rval: outcome.result, out: Bytes::new() };
+        }
     }
 }
 
-/// Makes the clone that the snap context asks for, keeps the overlap of the newest one, writes info and snap
-/// set, and makes the log entries.
-fn finish(mut x: Exec<'_, '_>, out: &mut OpOutcome) {
-    let (coll, head) = (x.env.coll, x.old.oid.clone());
-    let mut version = x.env.at_version;
-    let was_omap = x.old.exists && x.old.info.has(oi_flag::OMAP);
-    let is_omap = x.exists && x.info.has(oi_flag::OMAP);
-    x.stats.num_objects_omap += i64::from(is_omap) - i64::from(was_omap);
-    let was_dirty = x.old.exists && x.old.info.has(oi_flag::DIRTY);
-    let is_dirty = x.exists && !x.undirty;
-    x.info.set(oi_flag::DIRTY, is_dirty);
-    x.stats.num_objects_dirty += i64::from(is_dirty) - i64::from(was_dirty);
-    let mut mtime = if x.env.mtime.is_zero() { x.info.mtime } else { x.env.mtime };
-    if x.keep_mtime {
-        mtime = x.info.mtime;
-    }
+/// Completes a write's transaction: it makes the clone that the snap context asks for, stores the object's
+/// info and snap set, and makes the log entries.
+fn finish(mut exec: Exec<'_, '_>, outcome: &mut OpOutcome) {
+    let coll = exec.env.coll;
+    let head = exec.old.oid.clone();
+    let mut version = exec.env.at_version;
 
+    update_dirty_and_omap_stats(&mut exec);
+
+    let keeps_mtime = exec.keep_mtime || exec.env.mtime.is_zero();
+    let mtime = if keeps_mtime { exec.info.mtime } else { exec.env.mtime };
+
+    // Taking a snapshot touches no object. The first write after it preserves the old state as a clone.
     let mut clone_ops = Vec::new();
-    let seq = x.snapset.seq;
-    let snaps: Vec<SnapId> = x.env.snapc.snaps.iter().copied().take_while(|s| *s > seq).collect();
-    if x.old.visible() && !snaps.is_empty() {
-        let clone = make_clone(&mut x, version, &snaps, &mut clone_ops);
-        out.log.push(LogEntry {
+    let known_seq = exec.snapset.seq;
+    let new_snaps: Vec<SnapId> =
+        exec.env.snapc.snaps.iter().copied().take_while(|snap| *snap > known_seq).collect();
+    if exec.old.visible() && !new_snaps.is_empty() {
+        let clone = make_clone(&mut exec, version, &new_snaps, &mut clone_ops);
+        outcome.log.push(LogEntry {
             kind: LogKind::Clone,
             oid: clone.oid.clone(),
             version,
-            prior_version: x.old.info.version,
-            user_version: x.old.info.user_version,
+            prior_version: exec.old.info.version,
+            user_version: exec.old.info.user_version,
             reqid: ReqId::default(),
             mtime,
-            snaps,
+            snaps: new_snaps,
         });
         version.version += 1;
+
         #[cfg(any(test, feature = "testing"))]
-        out.new_states.push(clone);
-    }
-    if let Some((id, newest)) = x.snapset.clone_overlap.iter().next_back() {
-        let (id, gone) = (*id, x.modified.intersection(newest));
-        if !gone.is_empty()
-            && let Some(newest) = x.snapset.to_mut().clone_overlap.get_mut(&id)
-        {
-            newest.subtract(&gone);
-        }
-        // The clone goes on holding these bytes alone.
-        x.stats.num_bytes += gone.size() as i64;
-    }
-    if x.env.snapc.seq > x.snapset.seq {
-        let ss = x.snapset.to_mut();
-        ss.seq = x.env.snapc.seq;
-        ss.snaps.clear();
+        outcome.new_states.push(clone);
     }
 
-    let mut user_version = x.info.user_version;
-    if x.user_modify {
-        user_version = (x.env.last_user_version.max(user_version) + 1).max(version.version);
+    shrink_clone_overlap(&mut exec);
+    if exec.env.snapc.seq > exec.snapset.seq {
+        let snapset = exec.snapset.to_mut();
+        snapset.seq = exec.env.snapc.seq;
+        snapset.snaps.clear();
     }
-    if let Some(copied) = x.user_version {
-        user_version = copied;
-    }
-    let mut txn = x.work.txn;
+
+    let user_version = match exec.user_version {
+        Some(of_copy_source) => of_copy_source,
+        None if exec.user_modify => {
+            let newest = exec.env.last_user_version.max(exec.info.user_version);
+            (newest + 1).max(version.version)
+        }
+        None => exec.info.user_version,
+    };
+
+    let mut txn = exec.work.txn;
     if !clone_ops.is_empty() {
-        // The clone is of the object as it was: before all changes.
+        // The clone is of the object as it was, so it comes before all changes.
         clone_ops.append(&mut txn.ops);
         txn.ops = clone_ops;
     }
-    if x.exists {
-        x.info.user_version = user_version;
-        x.info.version = version;
-        x.info.prior_version = x.old.info.version;
-        x.info.last_reqid = x.env.reqid;
-        if !x.env.mtime.is_zero() {
-            x.info.mtime = mtime;
-            x.info.local_mtime = x.env.now;
+
+    if exec.exists {
+        exec.info.user_version = user_version;
+        exec.info.version = version;
+        exec.info.prior_version = exec.old.info.version;
+        exec.info.last_reqid = exec.env.reqid;
+        if !exec.env.mtime.is_zero() {
+            exec.info.mtime = mtime;
+            exec.info.local_mtime = exec.env.now;
         }
         txn.push(TxnOp::SetAttr {
             coll,
             oid: head.clone(),
             name: Bytes::from_static(OI_ATTR),
-            value: x.info.to_attr(),
+            value: exec.info.to_attr(),
         });
-        // Removing or replacing the object has taken its snap set along; else only a changed one is written.
-        let kept = x.old.exists && *x.snapset == x.old.snapset && !replaces(&txn.ops, &head);
-        if !kept {
+
+        // The snap set is written only if it has changed, or has gone with a removed or replaced object.
+        let is_snapset_stored =
+            exec.old.exists && *exec.snapset == exec.old.snapset && !replaces(&txn.ops, &head);
+        if !is_snapset_stored {
             txn.push(TxnOp::SetAttr {
                 coll,
                 oid: head.clone(),
                 name: Bytes::from_static(SS_ATTR),
-                value: x.snapset.to_attr(),
+                value: exec.snapset.to_attr(),
             });
         }
     }
-    out.log.push(LogEntry {
-        kind: if x.exists { LogKind::Modify } else { LogKind::Delete },
+
+    outcome.log.push(LogEntry {
+        kind: if exec.exists { LogKind::Modify } else { LogKind::Delete },
         oid: head.clone(),
         version,
-        prior_version: x.old.info.version,
+        prior_version: exec.old.info.version,
         user_version,
-        reqid: x.env.reqid,
-        mtime: x.env.mtime,
+        reqid: exec.env.reqid,
+        mtime: exec.env.mtime,
         snaps: Vec::new(),
     });
-    out.write = true;
-    out.txn = txn;
-    out.version = version;
-    out.user_version = user_version;
-    out.stats = x.stats;
-    out.watch = x.watch;
+    outcome.write = true;
+    outcome.txn = txn;
+    outcome.version = version;
+    outcome.user_version = user_version;
+    outcome.stats = exec.stats;
+    outcome.watch = exec.watch;
+
     #[cfg(any(test, feature = "testing"))]
     {
-        let snapset = x.snapset.into_owned();
-        out.new_states.iter_mut().for_each(|clone| clone.snapset = snapset.clone());
-        out.new_states.push(match x.exists {
-            true => ObjectContext { oid: head, exists: true, info: x.info, snapset },
+        let snapset = exec.snapset.into_owned();
+        for clone in &mut outcome.new_states {
+            clone.snapset = snapset.clone();
+        }
+        outcome.new_states.push(match exec.exists {
+            true => ObjectContext { oid: head, exists: true, info: exec.info, snapset },
             false => ObjectContext::absent(head),
         });
     }
+}
+
+/// Marks the object as dirty, and counts its change in the PG's numbers of dirty objects and those with omap.
+fn update_dirty_and_omap_stats(exec: &mut Exec<'_, '_>) {
+    let was_omap = exec.old.exists && exec.old.info.has(oi_flag::OMAP);
+    let is_omap = exec.exists && exec.info.has(oi_flag::OMAP);
+    exec.stats.num_objects_omap += i64::from(is_omap) - i64::from(was_omap);
+
+    let was_dirty = exec.old.exists && exec.old.info.has(oi_flag::DIRTY);
+    let is_dirty = exec.exists && !exec.undirty;
+    exec.info.set(oi_flag::DIRTY, is_dirty);
+    exec.stats.num_objects_dirty += i64::from(is_dirty) - i64::from(was_dirty);
+}
+
+/// The newest clone no longer shares the bytes that the request has modified.
+fn shrink_clone_overlap(exec: &mut Exec<'_, '_>) {
+    let Some((&newest_clone, overlap)) = exec.snapset.clone_overlap.iter().next_back() else { return };
+    let unshared = exec.modified.intersection(overlap);
+
+    // `to_mut` copies the snap set, so it is called only for a real change.
+    if !unshared.is_empty()
+        && let Some(overlap) = exec.snapset.to_mut().clone_overlap.get_mut(&newest_clone)
+    {
+        overlap.subtract(&unshared);
+    }
+
+    // The clone goes on holding these bytes alone.
+    exec.stats.num_bytes += unshared.size() as i64;
 }
 
 fn replaces(ops: &[TxnOp], head: &types::HObject) -> bool {

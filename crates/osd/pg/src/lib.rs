@@ -62,6 +62,7 @@ mod primary;
 mod primary_state;
 mod replica;
 mod replica_reads;
+mod replication;
 mod report;
 mod request_index;
 mod reservations;

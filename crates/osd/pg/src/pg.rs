@@ -411,6 +411,7 @@ impl Pg {
             ctx.out.push(PgEffect::StoreFailed(format!("pg {}: {e}", self.pgid)));
         }
     }
+    /// Adds the PG's metadata to `txn`, and hands it to the store. `actions` run when it is durable.
     pub(crate) fn try_queue(
         &mut self,
         ctx: &mut PgCtx<'_>,
@@ -425,9 +426,11 @@ impl Pg {
             meta.info(self.map.epoch(), &self.info, &self.placement);
         }
         meta.into_txn(self.pgid, &mut txn);
+
         *ctx.next_token += 1;
         let token = CommitToken(*ctx.next_token);
         ctx.store.queue(txn, token)?;
+
         self.past_dirty = false;
         self.persisted_epoch = self.map.epoch();
         self.pending.push_back(Pending { token, interval: self.interval(), actions });
@@ -449,16 +452,21 @@ impl Pg {
             None => self.on_commit(ctx, action),
         }
     }
+    /// The transaction `token` is durable. So are all before it, since the store commits in order.
     fn committed(&mut self, ctx: &mut PgCtx<'_>, token: CommitToken) {
-        while self.pending.front().is_some_and(|p| p.token <= token) {
-            let p = self.pending.pop_front().expect("just seen");
-            let live = p.interval == self.interval() || planted!(self.cfg, StaleCommitCounts);
-            for action in p.actions {
-                if live || matches!(action, OnCommit::Removed) {
+        while self.pending.front().is_some_and(|pending| pending.token <= token) {
+            let pending = self.pending.pop_front().expect("just seen");
+
+            // Writes are numbered anew in each interval, so an old commit could acknowledge the wrong one.
+            let is_current = pending.interval == self.interval() || planted!(self.cfg, StaleCommitCounts);
+            for action in pending.actions {
+                if is_current || matches!(action, OnCommit::Removed) {
                     self.on_commit(ctx, action);
                 }
             }
         }
+
+        // Peering compares durable logs, so it has waited for this.
         if self.pending.is_empty() && self.state == PgState::Flushing && !self.reset_due {
             self.begin_get_info(ctx);
         }

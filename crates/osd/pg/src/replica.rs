@@ -130,43 +130,55 @@ impl Pg {
         self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
     }
 
-    pub(crate) fn on_rep_op(&mut self, ctx: &mut PgCtx<'_>, from: Member, mut r: RepOp) {
+    /// Applies a write that the primary has executed. The acknowledgement leaves when it is durable here.
+    pub(crate) fn on_rep_op(&mut self, ctx: &mut PgCtx<'_>, from: Member, mut rep_op: RepOp) {
         if self.state != PgState::ReplicaActive {
             return;
         }
-        self.stable_to = self.stable_to.max(r.stable_to);
-        self.check_shard_change(ctx, from, &mut r);
-        let has_changes = !r.txn.is_empty();
-        let (mut txn, undoable) = self.make_undoable(&*ctx.store, r.txn, &r.entries);
+        self.stable_to = self.stable_to.max(rep_op.stable_to);
+
+        self.check_shard_change(ctx, from, &mut rep_op);
+        let has_changes = !rep_op.txn.is_empty();
+        let (mut txn, undoable) = self.make_undoable(&*ctx.store, rep_op.txn, &rep_op.entries);
+
         let mut meta = MetaDelta::default();
         let was_complete = self.missing.is_empty();
-        for e in &r.entries {
-            if e.version <= self.info.last_update {
+        for entry in &rep_op.entries {
+            if entry.version <= self.info.last_update {
                 ctx.out.push(PgEffect::StoreFailed(format!(
                     "pg {}: osd.{from} replicates {} behind our head {}",
-                    self.pgid, e.version, self.info.last_update
+                    self.pgid, entry.version, self.info.last_update
                 )));
                 return;
             }
-            if has_changes && self.missing.remove(&e.oid).is_some() {
-                let is_replaced = e.is_delete() || self.backend.striping().is_some();
-                assert!(is_replaced, "a replicated change of missing {}", e.oid);
-                meta.missing_gone(&e.oid);
+
+            // The primary recovers an object before it writes to it, unless the write needs nothing of it.
+            if has_changes && self.missing.remove(&entry.oid).is_some() {
+                let is_replaced = entry.is_delete() || self.backend.striping().is_some();
+                assert!(is_replaced, "a replicated change of missing {}", entry.oid);
+                meta.missing_gone(&entry.oid);
             }
-            self.info.last_update = e.version;
+            self.info.last_update = entry.version;
         }
         if !has_changes {
-            self.follow_entries(ctx, &r.entries, &mut txn, &mut meta);
+            self.follow_entries(ctx, &rep_op.entries, &mut txn, &mut meta);
         }
-        self.info.last_user_version = r.last_user_version;
-        self.info.counters = r.counters;
+
+        self.info.last_user_version = rep_op.last_user_version;
+        self.info.counters = rep_op.counters;
         self.complete_to();
-        self.store_entries(ctx, &r.entries, was_complete, &mut meta);
-        self.forget_deferred_missing(&r.entries);
-        r.entries.into_iter().for_each(|e| self.log.push(e));
-        let trim_to = r.trim_to.max(self.trim_point_for_space(ctx, self.stable_to));
+
+        self.store_entries(ctx, &rep_op.entries, was_complete, &mut meta);
+        self.forget_deferred_missing(&rep_op.entries);
+        for entry in rep_op.entries {
+            self.log.push(entry);
+        }
+
+        // Our store may be fuller than the primary's, so we may have to trim further than it does.
+        let trim_to = rep_op.trim_to.max(self.trim_point_for_space(ctx, self.stable_to));
         self.trim_log(ctx, trim_to, &mut meta);
-        let ack = RepOpAck { seq: r.seq, last_complete: self.info.last_complete };
+
+        let ack = RepOpAck { seq: rep_op.seq, last_complete: self.info.last_complete };
         let txn = Transaction { promised: true, ..txn };
         self.queue(ctx, txn, meta, vec![OnCommit::Ack(from, ack)]);
         self.undo.queued(undoable);
@@ -181,6 +193,9 @@ impl Pg {
         meta: &mut MetaDelta,
     ) {
         self.unstore_deferred_missing(entries, meta);
+
+        // A usual write sets one key: when the PG loads, its info is derived from the newest entry. That
+        // works only while the info has changed in nothing that the entry lacks.
         let implies_info = ctx.level() >= StorageLevel::V2
             && was_complete
             && self.missing.is_empty()
@@ -193,6 +208,7 @@ impl Pg {
             meta.add_entries(entries);
         }
     }
+
     /// Drops log entries up to `to`.
     pub(crate) fn trim_log(&mut self, ctx: &PgCtx<'_>, to: EVersion, meta: &mut MetaDelta) {
         if to <= self.log.tail() {

@@ -26,46 +26,59 @@ fn own(b: &Bytes) -> Bytes {
 }
 
 impl State {
-    /// Admits, applies and queues a transaction.
+    /// Applies a transaction in memory, where reads see it at once, and queues it for the journal. `token` is
+    /// reported when it is durable.
     pub fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
+        // A refusal must come before the first op is applied, since nothing is rolled back.
         self.check_alive()?;
         self.admit(&txn)?;
+
         if self.level >= StorageLevel::V2 {
             self.bases = Bases::Record(Vec::new());
         }
+
+        // For the same reason a read that misses must block here. Callers avoid that by `prepare`.
         self.io.begin_blocking();
         let queued = self.apply_and_encode(txn, token);
         self.io.end_blocking();
+
         self.evict();
         queued
     }
+
     fn apply_and_encode(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
-        let mut w = TxnWriter::default();
-        let mut data = Vec::new();
+        let mut record = TxnWriter::default();
+        let mut extent_writes = Vec::new();
         let read_soon = txn.read_here;
+
         for op in txn.ops {
             match op {
-                TxnOp::Write { coll, oid, off, data: bytes } => {
-                    let segs = self.place_write(off, &bytes, read_soon, &mut data);
-                    w.write(coll, &oid, off, &segs);
-                    self.write(coll, &oid, off, segs, read_soon)?;
+                TxnOp::Write { coll, oid, off, data } => {
+                    let segments = self.place_write(off, &data, read_soon, &mut extent_writes);
+                    record.write(coll, &oid, off, &segments);
+                    self.write(coll, &oid, off, segments, read_soon)?;
                 }
                 op => {
-                    w.op(&op);
+                    record.op(&op);
                     self.apply(op)?;
                 }
             }
         }
+
+        // Replay cannot read partly changed units from the device: they may be overwritten by then.
         if let Bases::Record(bases) = std::mem::take(&mut self.bases)
             && !bases.is_empty()
         {
-            w.bases(&bases);
+            record.bases(&bases);
         }
-        let bytes = w.finish();
-        self.waiting_bytes += bytes.len() as u64 + data.iter().map(|d| d.bytes.len() as u64).sum::<u64>();
-        self.waiting.push_back(Waiting { token, bytes, data });
+
+        let bytes = record.finish();
+        let extent_bytes: u64 = extent_writes.iter().map(|write| write.bytes.len() as u64).sum();
+        self.waiting_bytes += bytes.len() as u64 + extent_bytes;
+        self.waiting.push_back(Waiting { token, bytes, data: extent_writes });
         Ok(())
     }
+
     /// Applies a transaction of the journal.
     pub fn replay(&mut self, mut ops: Vec<JournalOp>) -> Result<(), StoreError> {
         if let Some(JournalOp::Bases(bases)) = ops.last_mut() {
@@ -82,33 +95,46 @@ impl State {
         Ok(())
     }
 
-    /// Cuts a write in pieces: the whole units of a big one go to fresh extents.
-    fn place_write(&mut self, off: u64, data: &Bytes, read_soon: bool, out: &mut Vec<UnitWrite>) -> Vec<Seg> {
-        let end = off + data.len() as u64;
-        let (first, last) = (off.next_multiple_of(UNIT_BYTES), end - end % UNIT_BYTES);
-        if last < first || last - first < self.config.big_write_bytes {
+    /// Decides where a write's bytes go. A small write lies in the journal's record, and a checkpoint writes
+    /// it again. The whole units of a big one are written only once, to fresh extents that the record names.
+    fn place_write(
+        &mut self,
+        offset: u64,
+        data: &Bytes,
+        read_soon: bool,
+        extent_writes: &mut Vec<UnitWrite>,
+    ) -> Vec<Seg> {
+        let end = offset + data.len() as u64;
+        let aligned_start = offset.next_multiple_of(UNIT_BYTES);
+        let aligned_end = end - end % UNIT_BYTES;
+        if aligned_end < aligned_start || aligned_end - aligned_start < self.config.big_write_bytes {
             return vec![Seg::Inline(data.clone())];
         }
-        let units = ((last - first) / UNIT_BYTES) as u32;
+
+        let units = ((aligned_end - aligned_start) / UNIT_BYTES) as u32;
         let Some(runs) = self.space.take(&mut self.io, units, Purpose::Transaction) else {
             return vec![Seg::Inline(data.clone())];
         };
-        let (a, b) = ((first - off) as usize, (last - off) as usize);
-        let body = data.slice(a..b);
+
+        let body_start = (aligned_start - offset) as usize;
+        let body_end = (aligned_end - offset) as usize;
+        let body = data.slice(body_start..body_end);
         let crcs = body.chunks_exact(UNIT_BYTES as usize).map(crc32c::crc32c).collect();
         for write in UnitWrite::over(&runs, &body, read_soon) {
+            // Until the device has these bytes, reads find them here.
             self.unwritten.insert(write.unit, write.bytes.clone());
-            out.push(write);
+            extent_writes.push(write);
         }
-        let mut segs = Vec::with_capacity(3);
-        if a > 0 {
-            segs.push(Seg::Inline(data.slice(..a)));
+
+        let mut segments = Vec::with_capacity(3);
+        if body_start > 0 {
+            segments.push(Seg::Inline(data.slice(..body_start)));
         }
-        segs.push(Seg::Extent { runs, crcs });
-        if b < data.len() {
-            segs.push(Seg::Inline(data.slice(b..)));
+        segments.push(Seg::Extent { runs, crcs });
+        if body_end < data.len() {
+            segments.push(Seg::Inline(data.slice(body_end..)));
         }
-        segs
+        segments
     }
 
     fn write(
@@ -122,6 +148,7 @@ impl State {
         let nid = self.lookup_or_create(coll, oid)?;
         self.resizing(nid, |s| s.write_segs(nid, off, segs, read_here))
     }
+
     fn write_segs(&mut self, nid: u64, off: u64, segs: Vec<Seg>, read_here: bool) -> Result<(), StoreError> {
         let mut at = off;
         for seg in segs {
@@ -140,18 +167,21 @@ impl State {
         self.grow(nid, at);
         Ok(())
     }
+
     fn grow(&mut self, nid: u64, size: u64) {
         let cur = self.cur;
         if self.node(nid).rec.size < size {
             self.node_mut(nid).rec_mut(cur).size = size;
         }
     }
+
     fn write_units(&mut self, nid: u64, first: u64, runs: &[Run], crcs: &[u32]) -> Result<(), StoreError> {
         for (i, (at, crc)) in units_of(runs).zip(crcs).enumerate() {
             self.set_unit(nid, first + i as u64, Place::Disk(at, *crc), None)?;
         }
         Ok(())
     }
+
     fn write_bytes(&mut self, nid: u64, off: u64, data: Bytes) -> Result<(), StoreError> {
         let mut done = 0;
         while done < data.len() {
@@ -169,6 +199,7 @@ impl State {
         }
         Ok(())
     }
+
     /// Overwrites a part of a unit. One that cannot be read stays bad until all of it is written.
     fn patch_unit(&mut self, nid: u64, unit: u64, skip: usize, piece: &[u8]) -> Result<(), StoreError> {
         let size = self.node(nid).rec.size;
@@ -183,6 +214,7 @@ impl State {
         new[skip..skip + piece.len()].copy_from_slice(piece);
         self.set_unit(nid, unit, Place::Hole, Some(new.freeze()))
     }
+
     /// Makes a range a hole; the object's size stays.
     fn punch(&mut self, nid: u64, off: u64, end: u64) -> Result<(), StoreError> {
         static ZEROS: [u8; UNIT_BYTES as usize] = [0; UNIT_BYTES as usize];
@@ -317,6 +349,7 @@ impl State {
         self.dirty_cost += 256;
         self.dirty_keys += 3;
     }
+
     fn remove(&mut self, coll: CollId, oid: &HObject) -> Result<(), StoreError> {
         let Some(nid) = self.lookup(coll, oid)? else { return Ok(()) };
         self.load_chunks(nid, 0, u32::MAX)?;
@@ -339,6 +372,7 @@ impl State {
         self.forget_name(coll, oid);
         Ok(())
     }
+
     fn remove_coll(&mut self, coll: CollId) -> Result<(), StoreError> {
         assert!(self.colls.contains_key(&coll), "collection {coll:?} is absent");
         let mut start = HObject::MIN;
@@ -355,6 +389,7 @@ impl State {
         self.drop_coll(coll);
         Ok(())
     }
+
     fn rename(&mut self, coll: CollId, src: &HObject, dst: &HObject) -> Result<(), StoreError> {
         let nid = self.lookup(coll, src)?;
         let nid = nid.unwrap_or_else(|| panic!("rename of absent object {src}"));
@@ -453,6 +488,7 @@ impl State {
             Ok(())
         })
     }
+
     /// A whole unit with one more reference to it.
     fn share_unit(&mut self, nid: u64, unit: u64) -> Result<Part, StoreError> {
         let (idx, i) = split_unit(unit);
@@ -461,6 +497,7 @@ impl State {
         self.count(nid, Usage { shared: place.unit().is_some().into(), ..Usage::default() });
         Ok(Part::Unit(place, chunk.mem(i).cloned()))
     }
+
     /// The place of a unit's copy: the same, shared, or none yet if its bytes are in memory.
     fn clone_place(&mut self, nid: u64, idx: u32, chunk: &Chunk, i: usize) -> Result<Place, StoreError> {
         if chunk.mem(i).is_some() {
@@ -474,6 +511,7 @@ impl State {
         }
         Ok(chunk.place(i))
     }
+
     fn copy_part(&mut self, nid: u64, off: u64, n: u64) -> Result<Part, StoreError> {
         let skip = (off % UNIT_BYTES) as usize;
         Ok(match self.unit_data(nid, off / UNIT_BYTES)? {
