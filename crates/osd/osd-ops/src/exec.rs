@@ -121,22 +121,29 @@ impl<'e, 'a> Exec<'e, 'a> {
 
     /// The range that a read covers after clipping to the size and to a truncation that the object has not
     /// seen yet.
-    pub(crate) fn clip_read(&self, x: &Extent) -> (u64, u64) {
-        let mut size = self.info.size;
-        if self.info.truncate_seq < x.truncate_seq
-            && x.offset.saturating_add(x.length) > x.truncate_size
-            && size > x.truncate_size
-        {
-            size = x.truncate_size;
-        }
-        let want = if x.length == 0 { size } else { x.length };
-        (x.offset, want.min(size.saturating_sub(x.offset)))
+    pub(crate) fn clip_read(&self, extent: &Extent) -> (u64, u64) {
+        let has_newer_truncation = self.info.truncate_seq < extent.truncate_seq;
+        let reaches_beyond_it = extent.offset.saturating_add(extent.length) > extent.truncate_size;
+        let size = if has_newer_truncation && reaches_beyond_it {
+            self.info.size.min(extent.truncate_size)
+        } else {
+            self.info.size
+        };
+
+        // A length of zero means the whole object.
+        let wanted = if extent.length == 0 { size } else { extent.length };
+        (extent.offset, wanted.min(size.saturating_sub(extent.offset)))
     }
 
-    pub(crate) fn read(&mut self, x: &Extent) -> Result<Bytes, Errno> {
-        let (off, len) = self.clip_read(x);
-        self.count_read(len);
-        if len == 0 { Ok(Bytes::new()) } else { self.work.read(off, len) }
+    /// `CEPH_OSD_OP_READ`. A read beyond the end is short or empty, and no error.
+    pub(crate) fn read(&mut self, extent: &Extent) -> Result<Bytes, Errno> {
+        let (offset, length) = self.clip_read(extent);
+        self.count_read(length);
+
+        if length == 0 {
+            return Ok(Bytes::new());
+        }
+        self.work.read(offset, length)
     }
 
     pub(crate) fn extents(&mut self, off: u64, len: u64) -> Result<IntervalSet, Errno> {

@@ -34,6 +34,7 @@ impl Engine {
     pub fn new(whoami: OsdId, limits: Limits) -> Self {
         Engine { limits, watches: WatchRegistry::new(), notify_counter: 0, whoami, expired: BTreeMap::new() }
     }
+
     fn deliver(&mut self, outs: Vec<WatchOut>, out: &mut Vec<PgEffect>) {
         for o in outs {
             match o {
@@ -134,6 +135,19 @@ impl Engine {
     }
 }
 
+/// The snapshots for which a write must preserve the object.
+fn snap_context(op: &ClientOp, writes: bool, ctx: &ExecCtx<'_>) -> SnapContext {
+    let mut snapc = op.snapc.clone();
+
+    // A client that manages no snapshots of its own sends an empty context. Then the pool's snapshots count.
+    if writes && snapc.seq == SnapId(0) && snapc.snaps.is_empty() && !ctx.pool_snaps.is_empty() {
+        snapc = SnapContext { seq: ctx.pool_snap_seq, snaps: ctx.pool_snaps.to_vec() };
+    }
+
+    osd_ops::filter_snapc(&mut snapc, |snap| ctx.removed_snaps.contains(&snap));
+    snapc
+}
+
 fn counters(s: &osd_ops::StatsDelta) -> PgCounters {
     PgCounters {
         num_objects: s.num_objects,
@@ -148,6 +162,7 @@ fn counters(s: &osd_ops::StatsDelta) -> PgCounters {
         ..PgCounters::default()
     }
 }
+
 fn entry(e: osd_ops::LogEntry) -> LogEntry {
     LogEntry {
         kind: match e.kind {
@@ -170,122 +185,140 @@ impl Engine {
     pub fn set_limits(&mut self, limits: &Limits) {
         self.limits.clone_from(limits);
     }
+
     /// How to order an op, or the errno that answers it. Looks at the codes and class method flags only.
     pub fn classify(&self, op: &ClientOp) -> Result<OpClass, Errno> {
-        let c = osd_ops::admit(&op.oid, OsdFlags(op.flags), &op.ops, &self.limits)?;
-        let has = |code| op.ops.iter().any(|o| o.code == code);
-        let copy_source = !c.writes() && has(OpCode::COPY_GET);
-        let ordered = c.ordered
-            || OsdFlags(op.flags).has(OsdFlags::RWORDERED)
-            || has(OpCode::NOTIFY)
-            || has(OpCode::NOTIFY_ACK);
+        let flags = OsdFlags(op.flags);
+        let class = osd_ops::admit(&op.oid, flags, &op.ops, &self.limits)?;
+
+        let has_op = |code| op.ops.iter().any(|sub_op| sub_op.code == code);
+        let copy_source = !class.writes() && has_op(OpCode::COPY_GET);
+        let is_ordered = class.ordered
+            || flags.has(OsdFlags::RWORDERED)
+            || has_op(OpCode::NOTIFY)
+            || has_op(OpCode::NOTIFY_ACK);
+
         Ok(OpClass {
-            writes: c.writes(),
-            reads: c.reads(),
-            pg_op: c.pg_op,
-            frees_space: c.only_deletes,
-            plain_read: copy_source || !ordered,
+            writes: class.writes(),
+            reads: class.reads(),
+            pg_op: class.pg_op,
+            frees_space: class.only_deletes,
+            plain_read: copy_source || !is_ordered,
             copy_source,
         })
     }
 
-    /// Interprets an op. It changes nothing, so its outcome may be thrown away.
+    /// Finds the head or clone that an op is for, and runs the op on it. It changes nothing, so its outcome
+    /// may be thrown away.
     pub fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>, erasure: Option<ErasureEnv<'_>>) -> Outcome {
-        let n = op.ops.len();
-        let refuse = |e: Errno| Outcome {
-            result: e.negated(),
-            outputs: vec![(0, Bytes::new()); n],
+        let refuse = |errno: Errno| Outcome {
+            result: errno.negated(),
+            outputs: vec![(0, Bytes::new()); op.ops.len()],
             ..Outcome::default()
         };
+
         let class = match osd_ops::admit(&op.oid, OsdFlags(op.flags), &op.ops, &self.limits) {
-            Ok(c) => c,
-            Err(e) => return refuse(e),
+            Ok(class) => class,
+            Err(errno) => return refuse(errno),
         };
         if class.pg_op {
-            let (pg_begin, pg_end) = pg_bounds(ctx.pgid.pg, ctx.pg_num);
-            let missing = ctx.missing;
-            let missing_from = |from: &HObject| missing.iter_from(from).map(|(o, _)| o.clone()).next();
-            let env = PgOpEnv {
-                store: ctx.store,
-                coll: ctx.coll,
-                pg_begin,
-                pg_end,
-                nspace: op.oid.nspace.clone(),
-                limits: &self.limits,
-                missing_from: &missing_from,
-                deleted: &|_| false,
-                scrub: ctx.scrub_findings,
-            };
-            let (result, results) = execute_pg_ops(&env, &op.ops);
-            return Outcome {
-                result,
-                outputs: results.into_iter().map(|r| (r.rval, r.out)).collect(),
-                user_version: ctx.last_user_version,
-                ..Outcome::default()
-            };
+            return self.execute_pg_op(op, ctx);
         }
-        let head = match osd_ops::head_context(ctx.store, ctx.coll, &op.oid.head(), !class.writes()) {
-            Ok(h) => h,
-            Err(_) => return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) },
+
+        // The store keeps the decoded state for the next read. A write would outdate it at once.
+        let keeps_decoded = !class.writes();
+        let Ok(head) = osd_ops::head_context(ctx.store, ctx.coll, &op.oid.head(), keeps_decoded) else {
+            return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) };
         };
+
+        // Watches are stored with their object, and a new primary learns of them at its first use.
         if ctx.is_primary && head.exists && !self.watches.knows_all(&head.oid, &head.info) {
             return Outcome { unknown_watches: Some(Box::new(head.info.clone())), ..Outcome::default() };
         }
+
         let oid = match osd_ops::resolve_snap(&head, op.oid.snap) {
-            Ok(o) => o,
-            Err(e) => return Outcome { user_version: ctx.last_user_version, ..refuse(e) },
+            Ok(oid) => oid,
+            Err(errno) => return Outcome { user_version: ctx.last_user_version, ..refuse(errno) },
         };
-        let obc = if oid == head.oid {
+        let object = if oid == head.oid {
             head
         } else {
             match osd_ops::load_object_context(ctx.store, ctx.coll, &oid) {
-                Ok(c) if c.exists => Rc::new(c),
+                Ok(clone) if clone.exists => Rc::new(clone),
                 // The head names this clone, so without it data is lost, not absent.
                 _ => return Outcome { corrupt: Some(oid), ..refuse(Errno::EIO) },
             }
         };
-        let mut snapc = op.snapc.clone();
-        if class.writes() && snapc.seq == SnapId(0) && snapc.snaps.is_empty() {
-            // Pool snapshots: the pool's context is everybody's.
-            snapc = SnapContext { seq: ctx.pool_snap_seq, snaps: ctx.pool_snaps.to_vec() };
-            if ctx.pool_snaps.is_empty() {
-                snapc.seq = SnapId(0);
-            }
-        }
-        let removed = ctx.removed_snaps;
-        osd_ops::filter_snapc(&mut snapc, |s| removed.contains(&s));
-        let o = self
-            .with_env(&oid, op, ctx, (&snapc, erasure), |env| osd_ops::execute(env, &obc, &class, &op.ops));
-        if !o.copy_from.is_empty() && !ctx.copies.is_empty() {
-            // All that it asked for before was given: it would ask forever.
+
+        let snapc = snap_context(op, class.writes(), ctx);
+        let outcome = self.with_env(&oid, op, ctx, (&snapc, erasure), |env| {
+            osd_ops::execute(env, &object, &class, &op.ops)
+        });
+
+        // It was given the sources that it asked for, and asks again. That would never end.
+        if !outcome.copy_from.is_empty() && !ctx.copies.is_empty() {
             return refuse(Errno::EIO);
         }
-        o
+        outcome
+    }
+
+    /// Runs an op that names no object, such as a listing.
+    fn execute_pg_op(&self, op: &ClientOp, ctx: &ExecCtx<'_>) -> Outcome {
+        let (pg_begin, pg_end) = pg_bounds(ctx.pgid.pg, ctx.pg_num);
+
+        // An object that awaits recovery exists, though the store lacks it.
+        let missing = ctx.missing;
+        let missing_from = |from: &HObject| missing.iter_from(from).next().map(|(oid, _)| oid.clone());
+
+        let env = PgOpEnv {
+            store: ctx.store,
+            coll: ctx.coll,
+            pg_begin,
+            pg_end,
+            nspace: op.oid.nspace.clone(),
+            limits: &self.limits,
+            missing_from: &missing_from,
+            deleted: &|_| false,
+            scrub: ctx.scrub_findings,
+        };
+        let (result, op_results) = execute_pg_ops(&env, &op.ops);
+
+        Outcome {
+            result,
+            outputs: op_results.into_iter().map(|op_result| (op_result.rval, op_result.out)).collect(),
+            user_version: ctx.last_user_version,
+            ..Outcome::default()
+        }
     }
 
     /// An [`Outcome`] counts: its notify ids are not given out again.
     pub fn use_notify_ids(&mut self, count: u64) {
         self.notify_counter = self.notify_counter.wrapping_add(count) & 0xffff_ffff;
     }
+
     /// Learns the watches of a stored object. Those of blocklisted clients expire.
     pub fn load_watches(&mut self, head: &HObject, info: &ObjectInfo, ctx: &mut ExecCtx<'_>) {
         let ended = self.watches.load_object(ctx.uptime, head, info, ctx.blocklisted);
         self.deliver(ended, &mut Vec::new());
     }
+
     /// The change of an [`Outcome`] with this `after_commit` is durable everywhere.
     pub fn committed(&mut self, e: WatchEffects, now: Utime, out: &mut Vec<PgEffect>) {
         let outs = self.watches.apply(now, &e.oid, e.version, &e.origin, e.effects);
         self.deliver(outs, out);
     }
+
     /// The interval has ended, and its watches with it.
     pub fn forget_watches(&mut self) {
         self.watches.clear();
         self.expired.clear();
     }
+
     /// A session ended.
     pub fn session_reset(&mut self, session: SessionId, now: Utime) {
         self.watches.session_closed(now, osd_ops::SessionId(session.0));
     }
+
     /// Time passes: watch and notify timeouts. Objects whose watches expired are returned for
     /// [`Engine::expire_watches`].
     pub fn tick(&mut self, now: Utime, out: &mut Vec<PgEffect>) -> Vec<HObject> {
@@ -293,20 +326,24 @@ impl Engine {
         self.deliver(outs, out);
         self.expired.keys().cloned().collect()
     }
+
     /// The watches of blocklisted clients expire. Answers as [`Engine::tick`].
     pub fn expire_blocklisted(&mut self, ctx: &mut ExecCtx<'_>) -> Vec<HObject> {
         let outs = self.watches.expire_blocklisted(ctx.uptime, ctx.blocklisted);
         self.deliver(outs, &mut Vec::new());
         self.expired.keys().cloned().collect()
     }
+
     /// True when the stored object has watches that have expired.
     pub fn has_expired(&self, head: &HObject) -> bool {
         self.expired.contains_key(head)
     }
+
     /// The outcome of [`Engine::expire_watches`] counts.
     pub fn forget_expired(&mut self, head: &HObject) {
         self.expired.remove(head);
     }
+
     /// The change that takes expired watches off an object; `None` when there is nothing to do.
     pub fn expire_watches(&self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
         let keys = self.expired.get(oid)?;
@@ -328,11 +365,13 @@ impl Engine {
         let snapc = SnapContext::default();
         Some(self.with_env(oid, &op, ctx, (&snapc, None), |env| osd_ops::remove_watches(env, &obc, keys)))
     }
+
     /// Version of a stored object, from its attributes (`None`: absent or unreadable).
     pub fn object_version(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Option<EVersion> {
         let attr = store.getattr(coll, oid, OI_ATTR).ok()??;
         denc::from_bytes::<ObjectInfo>(&attr).ok().map(|i| i.version)
     }
+
     /// Further changes when a recovered object replaces what is there, or it is removed (index entries of
     /// clones): `snaps` are those that the clone is held by, empty when it goes.
     pub fn recovered(
@@ -348,10 +387,12 @@ impl Engine {
             let _ = SnapMapper::new(coll).set(store, oid, snaps, &mut txn.ops);
         }
     }
+
     /// The snapshots that hold a stored clone, for [`Engine::recovered`] at another copy.
     pub fn clone_snaps(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Vec<SnapId> {
         SnapMapper::new(coll).snaps_of(store, oid).ok().flatten().unwrap_or_default()
     }
+
     /// Trims one clone for a removed snapshot; `None` when there is nothing to do for it.
     pub fn trim_snap(&mut self, clone: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
         let removed = ctx.removed_snaps;
@@ -372,6 +413,7 @@ impl Engine {
             ..Outcome::default()
         })
     }
+
     /// Clones that mention `snap`, a few at a time.
     pub fn clones_of(&self, snap: SnapId, max: usize, store: &dyn ObjectStore, coll: CollId) -> Vec<HObject> {
         SnapMapper::new(coll).next_objects_to_trim(store, snap, max).unwrap_or_default()

@@ -9,7 +9,7 @@
 //! In all other cases the client is sent to the primary (`EAGAIN`), as in stock Ceph.
 //! (`docs/design/osd.md`)
 
-use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
+use crate::api::{ClientOp, PgCtx, PgEffect, op_flags};
 use crate::exec::Outcome;
 use crate::pg::{Pg, PgState};
 use messages::OpCode;
@@ -38,21 +38,26 @@ impl Pg {
         if !self.may_read_here(ctx, op) {
             return self.refuse(ctx, op, Errno::EAGAIN);
         }
-        match self.with_exec(ctx, |engine, ex| attempt(ex.store, &mut fetch, || engine.execute(op, ex, None)))
-        {
-            None => self.member_reads.push((op.clone(), fetch)),
-            // Only the primary knows whether this copy's absence is one of the errors that a scrub found.
-            Some(o) if o.result == Errno::ENOENT.negated() && self.scrub.record.errors() > 0 => {
-                self.refuse(ctx, op, Errno::EAGAIN);
-            }
-            Some(o) if is_answer(&o) => {
-                let reply =
-                    ClientReply { user_version: o.user_version, ..self.reply_of(op, o.result, o.outputs) };
-                ctx.out.push(PgEffect::ReplyClient(reply));
-            }
-            Some(_) => self.refuse(ctx, op, Errno::EAGAIN),
+
+        let attempted = self.with_exec(ctx, |engine, exec| {
+            attempt(exec.store, &mut fetch, || engine.execute(op, exec, None))
+        });
+        let Some(outcome) = attempted else {
+            self.member_reads.push((op.clone(), fetch));
+            return;
+        };
+
+        // Only the primary knows whether this copy's absence is one of the errors that a scrub found.
+        let may_be_lost = outcome.result == Errno::ENOENT.negated() && self.scrub.record.errors() > 0;
+        if may_be_lost || !is_answer(&outcome) {
+            return self.refuse(ctx, op, Errno::EAGAIN);
         }
+
+        let mut reply = self.reply_of(op, outcome.result, outcome.outputs);
+        reply.user_version = outcome.user_version;
+        ctx.out.push(PgEffect::ReplyClient(reply));
     }
+
     /// Reads of the device have ended. A client's read that waited for them meets all conditions anew.
     pub(crate) fn resume_member_reads(&mut self, ctx: &mut PgCtx<'_>) {
         let ready: Vec<_> = self.member_reads.extract_if(.., |(_, fetch)| !fetch.is_pending()).collect();
@@ -63,12 +68,17 @@ impl Pg {
 
     fn may_read_here(&self, ctx: &mut PgCtx<'_>, op: &ClientOp) -> bool {
         let Ok(class) = self.engine.classify(op) else { return false };
-        // Watches are the primary's; so is the order between reads and writes.
-        let of_primary = |c: OpCode| matches!(c, OpCode::NOTIFY | OpCode::LIST_WATCHERS | OpCode::COPY_GET);
-        let plain = !class.writes && !class.pg_op && op.flags & op_flags::RWORDERED == 0;
-        if !plain || op.ops.iter().any(|o| of_primary(o.code)) {
+
+        // Only the primary has the watches, and the order between reads and writes.
+        if class.writes || class.pg_op || op.flags & op_flags::RWORDERED != 0 {
             return false;
         }
+        let needs_primary = |code| matches!(code, OpCode::NOTIFY | OpCode::LIST_WATCHERS | OpCode::COPY_GET);
+        if op.ops.iter().any(|sub_op| needs_primary(sub_op.code)) {
+            return false;
+        }
+
+        // The leases come last, since that check may send requests for them.
         let head = op.oid.head();
         self.serves_reads()
             && !self.missing.contains_family(&head)
@@ -86,11 +96,13 @@ impl Pg {
             && self.acts(self.whoami)
             && self.acting().count() >= self.min_size()
     }
+
     /// Every member has all changes of the object and its clones that we have.
     fn is_stable(&self, head: &HObject) -> bool {
         planted!(self.cfg, ReplicaShowsUncommitted)
             || !self.log.entries_after(self.stable_to).any(|e| e.changes_object() && e.oid.head() == *head)
     }
+
     /// All other members have promised to wait for us. Asks for promises that lack: the next read may find
     /// them.
     fn has_leases(&self, ctx: &mut PgCtx<'_>) -> bool {
@@ -100,14 +112,16 @@ impl Pg {
         if ctx.leases.is_off() || planted!(self.cfg, ReplicaWithoutLease) {
             return true;
         }
-        let since = self.interval();
-        let lacks = |m: &OsdId| ctx.leases.lease_of(*m, since).unwrap_or_default() <= ctx.mono;
-        let lack: Vec<OsdId> = self.other_acting_osds().filter(lacks).collect();
-        let all = lack.is_empty();
-        if !all {
-            ctx.out.push(PgEffect::NeedLease(lack));
+
+        let interval = self.interval();
+        let has_expired = |osd: &OsdId| ctx.leases.lease_of(*osd, interval).unwrap_or_default() <= ctx.mono;
+        let expired: Vec<OsdId> = self.other_acting_osds().filter(has_expired).collect();
+        if expired.is_empty() {
+            return true;
         }
-        all
+
+        ctx.out.push(PgEffect::NeedLease(expired));
+        false
     }
 
     // ---- what the primary says --------------------------------------------------------------------------
@@ -117,6 +131,7 @@ impl Pg {
     pub(crate) fn stable_for_members(&mut self, ctx: &PgCtx<'_>) -> EVersion {
         if self.serves() && !self.waits_for_old(ctx) { self.primary.committed_to } else { EVersion::ZERO }
     }
+
     /// Members have not heard of the last changes' end, and no further change is on its way that would tell
     /// them.
     pub(crate) fn tell_stable(&mut self, ctx: &mut PgCtx<'_>) {

@@ -23,30 +23,38 @@ const PREFETCH_OPS: usize = 64;
 impl Pg {
     /// Runs an operation, or queues it. The caller has made sure that clients may be answered.
     pub(crate) fn do_op(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
-        // It may have waited for peering or for a lease since the OSD looked.
+        // The OSD has checked the blocklist, but the op may have waited for peering or for a lease since.
         if self.is_blocklisted(&op) {
             return self.refuse(ctx, &op, Errno::ESHUTDOWN);
         }
         let class = match self.engine.classify(&op) {
-            Ok(c) => c,
-            Err(e) => return self.refuse(ctx, &op, e),
+            Ok(class) => class,
+            Err(errno) => return self.refuse(ctx, &op, errno),
         };
-        let (fetch, wait) = (Fetch::new(self.coll), Wait::Turn { prefetched: false });
-        let mut request = Request { op, class, fetch, gather: None, copies: Vec::new(), wait };
+
+        let mut request = Request {
+            op,
+            class,
+            fetch: Fetch::new(self.coll),
+            gather: None,
+            copies: Vec::new(),
+            wait: Wait::Turn { prefetched: false },
+        };
         let head = request.head();
-        let overtakes = |ahead: &Request| {
-            request.may_pass(ahead) || (planted!(self.cfg, OvertakeFetch) && ahead.wait == Wait::Device)
-        };
+
         // Two objects that are copied to each other would wait forever if the copies' reads took their turn.
-        let passes = |queue: &VecDeque<Request>| queue.iter().all(overtakes);
-        let runs = class.copy_source || self.primary.waiting.0.get(&head).is_none_or(passes);
-        if runs && !self.step(ctx, &head, &mut request) {
-            if class.frees_space {
-                // The object may need no recovery any more.
-                self.object_ready(ctx, &head);
+        let runs_now = class.copy_source || self.may_pass_queue(&head, &request);
+        if runs_now {
+            let must_wait = self.step(ctx, &head, &mut request);
+            if !must_wait {
+                if class.frees_space {
+                    // The deleted object may need no recovery any more.
+                    self.object_ready(ctx, &head);
+                }
+                return;
             }
-            return;
         }
+
         let mut queue = self.primary.waiting.0.remove(&head).unwrap_or_default();
         if class.copy_source {
             queue.push_front(request);
@@ -56,12 +64,22 @@ impl Pg {
         self.park(ctx, &head, queue);
     }
 
+    /// True if nothing waits for the object, or only requests that this one may pass.
+    fn may_pass_queue(&self, head: &HObject, request: &Request) -> bool {
+        let Some(queue) = self.primary.waiting.0.get(head) else { return true };
+
+        queue.iter().all(|ahead| {
+            request.may_pass(ahead) || (planted!(self.cfg, OvertakeFetch) && ahead.wait == Wait::Device)
+        })
+    }
+
     fn is_blocklisted(&self, op: &ClientOp) -> bool {
         op.reqid.name.kind != EntityType::OSD && self.map.is_blocklisted(&op.addr)
     }
 
     /// Runs a request whose turn it is. True when it waits.
     fn step(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, request: &mut Request) -> bool {
+        // While what it has asked for is on its way, another run would be in vain.
         let wait = if request.wait == Wait::CopySource {
             Some(Wait::CopySource)
         } else if request.is_reading() {
@@ -70,9 +88,11 @@ impl Pg {
             self.run(ctx, head, request)
         };
         let Some(wait) = wait else { return false };
+
         if wait != Wait::Device {
             // This wait may be long, and what was fetched takes memory.
-            (request.fetch, request.gather) = (Fetch::new(self.coll), None);
+            request.fetch = Fetch::new(self.coll);
+            request.gather = None;
         }
         request.wait = wait;
         true
@@ -80,19 +100,28 @@ impl Pg {
 
     /// Puts a queue back, and starts what its first operation waits for.
     fn park(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, mut queue: VecDeque<Request>) {
-        if let Some(deletion) = passing_deletion(&queue).and_then(|at| queue.remove(at)) {
+        if let Some(index) = passing_deletion(&queue)
+            && let Some(deletion) = queue.remove(index)
+        {
             queue.push_front(deletion);
             self.primary.waiting.0.insert(head.clone(), queue);
             return self.advance(ctx, head);
         }
 
-        let Some(wait) = queue.front().map(|r| r.wait) else { return };
+        let Some(first) = queue.front() else { return };
+        let wait = first.wait;
+
+        // A dry run starts the reads of those behind it, so they do not wait for the device one by one.
         if wait == Wait::Device {
-            for request in queue.iter_mut().take(PREFETCH_OPS).filter(|r| r.needs_prefetch()) {
-                request.wait = Wait::Turn { prefetched: self.evaluate(ctx, request).is_some() };
+            for request in queue.iter_mut().take(PREFETCH_OPS) {
+                if request.needs_prefetch() {
+                    let prefetched = self.evaluate(ctx, request).is_some();
+                    request.wait = Wait::Turn { prefetched };
+                }
             }
         }
         self.primary.waiting.0.insert(head.clone(), queue);
+
         // Recovery may come back to this queue at once, so it starts last.
         if wait == Wait::Recovery && self.primary.urgent.insert(head.clone()) {
             self.kick_recovery(ctx);
@@ -104,35 +133,55 @@ impl Pg {
         if !self.primary.waiting.0.contains_key(head) {
             return;
         }
+        // The read lease may have ended during the wait.
         if !self.may_answer(ctx) {
             return self.run_with_lease(head);
         }
+
         let mut queue = self.primary.waiting.0.remove(head).unwrap_or_default();
-        // Those before `at` go on waiting. If the last of them may be passed, all may.
-        let mut at = 0;
-        while at < queue.len() && (at == 0 || queue[at].may_pass(&queue[at - 1])) {
-            let op = &queue[at].op;
+
+        // Those before `index` go on waiting. If the last of them may be passed, all may.
+        let mut index = 0;
+        while index < queue.len() {
+            if index > 0 && !queue[index].may_pass(&queue[index - 1]) {
+                break;
+            }
+
+            let op = &queue[index].op;
             if self.is_blocklisted(op) {
                 self.refuse(ctx, op, Errno::ESHUTDOWN);
-            } else if self.step(ctx, head, &mut queue[at]) {
-                at += 1;
+            } else if self.step(ctx, head, &mut queue[index]) {
+                index += 1;
                 continue;
             }
-            if queue.remove(at).is_some_and(|request| request.class.frees_space) {
+
+            let finished = queue.remove(index);
+            if finished.is_some_and(|request| request.class.frees_space) {
                 self.end_urgency(head);
             }
         }
+
         self.park(ctx, head, queue);
     }
 
-    /// Reads of the device have ended.
+    /// Reads of the device have ended. The queues that waited for them go on.
     pub(crate) fn resume_fetched_ops(&mut self, ctx: &mut PgCtx<'_>) {
-        let arrived = |(at, r): (usize, &Request)| {
-            (r.wait == Wait::Device && !r.is_reading()) || (at < PREFETCH_OPS && r.needs_prefetch())
-        };
-        let queues = self.primary.waiting.0.iter();
-        let ready = queues.filter(|(_, q)| q[0].wait == Wait::Device && q.iter().enumerate().any(arrived));
-        for head in ready.map(|(head, _)| head.clone()).collect::<Vec<_>>() {
+        let mut ready = Vec::new();
+        for (head, queue) in &self.primary.waiting.0 {
+            if queue[0].wait != Wait::Device {
+                continue;
+            }
+
+            let can_progress = queue.iter().enumerate().any(|(index, request)| {
+                let has_its_data = request.wait == Wait::Device && !request.is_reading();
+                has_its_data || (index < PREFETCH_OPS && request.needs_prefetch())
+            });
+            if can_progress {
+                ready.push(head.clone());
+            }
+        }
+
+        for head in ready {
             self.advance(ctx, &head);
         }
     }

@@ -29,6 +29,7 @@ struct Range {
     skip: usize,
     want: usize,
 }
+
 impl Range {
     fn unit_bytes(&self) -> usize {
         ((self.last + 1 - self.first) * UNIT_BYTES) as usize
@@ -44,18 +45,23 @@ enum Piece {
 }
 
 impl State {
-    /// Bytes of an object, checked.
+    /// Bytes of an object. Those that come from the device are verified by their checksums.
     pub fn read(&mut self, nid: u64, off: u64, len: u64) -> Result<Bytes, StoreError> {
         let Some(range) = self.clip(nid, off, len) else { return Ok(Bytes::new()) };
         let pieces = self.pieces(nid, &range)?;
-        let keep = range.skip..range.skip + range.want;
-        if let [Piece::Mem(b)] = &pieces[..] {
-            return Ok(b.slice(keep));
+        let wanted = range.skip..range.skip + range.want;
+
+        // One unit in memory is shared, and not copied.
+        if let [Piece::Mem(unit)] = &pieces[..] {
+            return Ok(unit.slice(wanted));
         }
+
+        // A checksum covers a whole unit, so whole units are read.
         let mut out = Vec::with_capacity(range.unit_bytes());
         self.gather(nid, &range, pieces, &mut out, None)?;
-        Ok(Bytes::from(out).slice(keep))
+        Ok(Bytes::from(out).slice(wanted))
     }
+
     /// The same behind what `out` has; answers the checksum of a long piece of whole units.
     pub fn read_into(
         &mut self,
@@ -78,6 +84,7 @@ impl State {
         out.truncate(start + range.want);
         Ok(crc.map(RunCrc::get))
     }
+
     /// The units that a read touches; `None` when it is empty.
     fn clip(&mut self, nid: u64, off: u64, len: u64) -> Option<Range> {
         let end = off.saturating_add(len).min(self.node(nid).rec.size);
@@ -88,42 +95,50 @@ impl State {
             want: (end - off) as usize,
         })
     }
-    /// Where the units are.
+
+    /// Where the units are. Neighbours on the device become one piece, and so one read.
     fn pieces(&mut self, nid: u64, range: &Range) -> Result<Vec<Piece>, StoreError> {
         let mut pieces: Vec<Piece> = Vec::new();
-        let mut chunk: Option<(u32, Option<Rc<Chunk>>)> = None;
+        let mut loaded_index = None;
+        let mut chunk: Option<Rc<Chunk>> = None;
+
         for unit in range.first..=range.last {
-            let (idx, i) = split_unit(unit);
-            if chunk.as_ref().is_none_or(|c| c.0 != idx) {
-                chunk = Some((idx, self.chunk(nid, idx)?));
+            let (chunk_index, slot) = split_unit(unit);
+            if loaded_index != Some(chunk_index) {
+                chunk = self.chunk(nid, chunk_index)?;
+                loaded_index = Some(chunk_index);
             }
-            let c = chunk.as_ref().and_then(|c| c.1.as_ref());
-            if let Some(b) = c.and_then(|c| c.mem(i)) {
-                pieces.push(Piece::Mem(b.clone()));
+
+            // Memory is newer than the device: small writes wait there for a checkpoint, and big ones until
+            // their extents are written.
+            if let Some(bytes) = chunk.as_ref().and_then(|chunk| chunk.mem(slot)) {
+                pieces.push(Piece::Mem(bytes.clone()));
                 continue;
             }
-            let place = c.map_or(Place::Hole, |c| c.place(i));
-            if let Place::Disk(at, _) = place
-                && let Some(b) = self.unwritten_unit(at)
+            let place = chunk.as_ref().map_or(Place::Hole, |chunk| chunk.place(slot));
+            if let Place::Disk(device_unit, _) = place
+                && let Some(bytes) = self.unwritten_unit(device_unit)
             {
-                pieces.push(Piece::Mem(b));
+                pieces.push(Piece::Mem(bytes));
                 continue;
             }
+
             match (place, pieces.last_mut()) {
                 (Place::Bad, _) => return Err(self.corrupt(nid, unit)),
-                (Place::Hole, Some(Piece::Zeros(n))) => *n += 1,
+                (Place::Hole, Some(Piece::Zeros(count))) => *count += 1,
                 (Place::Hole, _) => pieces.push(Piece::Zeros(1)),
-                (Place::Disk(at, crc), Some(Piece::Disk(start, crcs)))
-                    if *start + crcs.len() as u64 == at && crcs.len() < READ_UNITS_MAX as usize =>
+                (Place::Disk(device_unit, crc), Some(Piece::Disk(start, crcs)))
+                    if *start + crcs.len() as u64 == device_unit && crcs.len() < READ_UNITS_MAX as usize =>
                 {
                     crcs.push(crc);
                 }
-                (Place::Disk(at, crc), _) => pieces.push(Piece::Disk(at, vec![crc])),
+                (Place::Disk(device_unit, crc), _) => pieces.push(Piece::Disk(device_unit, vec![crc])),
             }
         }
         Ok(pieces)
     }
-    /// Appends the units and adds their checksums up.
+
+    /// Appends the pieces' bytes to `out`, and adds their checksums to `crc`. A failure appends nothing.
     fn gather(
         &mut self,
         nid: u64,
@@ -133,73 +148,95 @@ impl State {
         mut crc: Option<&mut RunCrc>,
     ) -> Result<(), StoreError> {
         let start = out.len();
-        let runs = pieces.iter().filter(|p| matches!(p, Piece::Disk(..))).count();
-        self.note_use(nid, range.first * UNIT_BYTES..(range.last + 1) * UNIT_BYTES, runs > 2);
+        let device_reads = pieces.iter().filter(|piece| matches!(piece, Piece::Disk(..))).count();
+        self.note_use(nid, range.first * UNIT_BYTES..(range.last + 1) * UNIT_BYTES, device_reads > 2);
+
         let mut pieces = pieces.into_iter();
         while let Some(piece) = pieces.next() {
             let unit = range.first + (out.len() - start) as u64 / UNIT_BYTES;
             match piece {
-                Piece::Zeros(n) => {
+                Piece::Zeros(count) => {
                     let from = out.len();
-                    out.resize(from + (n * UNIT_BYTES) as usize, 0);
+                    out.resize(from + (count * UNIT_BYTES) as usize, 0);
                     if let Some(sum) = &mut crc {
-                        let zeros = crc32c::crc32c(&out[from..from + UNIT_BYTES as usize]);
-                        (0..n).for_each(|_| sum.push(zeros));
-                    }
-                }
-                Piece::Mem(b) => {
-                    if let Some(sum) = &mut crc {
-                        sum.push(crc32c::crc32c(&b));
-                    }
-                    out.extend_from_slice(&b);
-                }
-                Piece::Disk(at, crcs) => {
-                    if let Err(e) = self.read_units(nid, unit, at, &crcs, out) {
-                        out.truncate(start);
-                        if e == StoreError::NotCached {
-                            self.request_all((at, crcs.len() as u32), pieces);
+                        let of_zeros = crc32c::crc32c(&out[from..from + UNIT_BYTES as usize]);
+                        for _ in 0..count {
+                            sum.push(of_zeros);
                         }
-                        return Err(e);
+                    }
+                }
+                Piece::Mem(bytes) => {
+                    if let Some(sum) = &mut crc {
+                        sum.push(crc32c::crc32c(&bytes));
+                    }
+                    out.extend_from_slice(&bytes);
+                }
+                Piece::Disk(device_unit, crcs) => {
+                    if let Err(error) = self.read_units(nid, unit, device_unit, &crcs, out) {
+                        out.truncate(start);
+                        // The op will run again. All the rest is fetched now, so that it waits only once.
+                        if error == StoreError::NotCached {
+                            self.request_all((device_unit, crcs.len() as u32), pieces);
+                        }
+                        return Err(error);
                     }
                     if let Some(sum) = &mut crc {
-                        crcs.iter().for_each(|c| sum.push(*c));
+                        for unit_crc in crcs {
+                            sum.push(unit_crc);
+                        }
                     }
                 }
             }
         }
-        if runs > crate::defrag::READS_MAX && !self.config.is_rotational {
-            self.defragment(nid, range.first, &out[start..]).inspect_err(|_| out.truncate(start))?;
+
+        if device_reads > crate::defrag::READS_MAX
+            && !self.config.is_rotational
+            && let Err(error) = self.defragment(nid, range.first, &out[start..])
+        {
+            out.truncate(start);
+            return Err(error);
         }
         Ok(())
     }
+
     fn request_all(&mut self, missed: Run, rest: impl Iterator<Item = Piece>) {
-        let rest = rest
-            .filter_map(|p| if let Piece::Disk(at, crcs) = p { Some((at, crcs.len() as u32)) } else { None });
-        self.io.request([missed].into_iter().chain(rest).collect(), self.io.data_source());
+        let later_runs = rest.filter_map(|piece| match piece {
+            Piece::Disk(device_unit, crcs) => Some((device_unit, crcs.len() as u32)),
+            Piece::Zeros(_) | Piece::Mem(_) => None,
+        });
+        let runs = [missed].into_iter().chain(later_runs).collect();
+
+        self.io.request(runs, self.io.data_source());
     }
+
+    /// Reads neighbouring units, and verifies each. `unit` is the first one's number in its object.
     fn read_units(
         &mut self,
         nid: u64,
         unit: u64,
-        at: u64,
+        device_unit: u64,
         crcs: &[u32],
         out: &mut Vec<u8>,
     ) -> Result<(), StoreError> {
-        let mut whole = 0;
-        let mut check = |off: usize, bytes: &[u8]| {
-            let first = off / UNIT_BYTES as usize;
+        let mut verified_units = 0;
+        let mut verify = |offset: usize, bytes: &[u8]| {
+            let first = offset / UNIT_BYTES as usize;
             let units = bytes.chunks_exact(UNIT_BYTES as usize).zip(&crcs[first..]);
-            let good = units.take_while(|(data, crc)| crc32c::crc32c(data) == **crc).count();
-            whole = first + good;
-            good * UNIT_BYTES as usize == bytes.len()
+            let good_units = units.take_while(|(data, crc)| crc32c::crc32c(data) == **crc).count();
+            verified_units = first + good_units;
+            good_units * UNIT_BYTES as usize == bytes.len()
         };
-        match self.io.read((at, crcs.len() as u32), self.io.data_source(), out, &mut check) {
-            Ok(true) if whole == crcs.len() => Ok(()),
-            Ok(_) => Err(self.corrupt(nid, unit + whole as u64)),
+
+        let run = (device_unit, crcs.len() as u32);
+        match self.io.read(run, self.io.data_source(), out, &mut verify) {
+            Ok(true) if verified_units == crcs.len() => Ok(()),
+            Ok(_) => Err(self.corrupt(nid, unit + verified_units as u64)),
+            // An unreadable sector costs one object, which the PG can recover. It does not stop the store.
             Err(ReadError::Device(_)) => Err(self.corrupt(nid, unit)),
             Err(ReadError::NotCached) => Err(StoreError::NotCached),
         }
     }
+
     fn corrupt(&mut self, nid: u64, unit: u64) -> StoreError {
         StoreError::Corrupt { oid: self.node(nid).oid.clone(), offset: unit * UNIT_BYTES }
     }
