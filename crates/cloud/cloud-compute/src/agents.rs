@@ -211,41 +211,53 @@ fn hear_leftover(state: &mut State, host: &str, seen: &Seen) {
     }
 }
 
-/// A host says how one server is.
-fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
-    let Some(mut s) = state.compute.servers.get(&seen.id).cloned() else { return };
-    if s.ended.is_some() || s.host.as_deref() != Some(host) || seen.wish > s.desired.number {
+/// Takes a host's report about one server. This is what makes a new server `ACTIVE`.
+fn hear(state: &mut State, host: &str, now: When, report: &Seen) {
+    let Some(mut server) = state.compute.servers.get(&report.id).cloned() else { return };
+
+    // Only a living server's own host counts, and only for a desired state that we have given out.
+    if server.ended.is_some() || server.host.as_deref() != Some(host) || report.wish > server.desired.number {
         return;
     }
-    devices(state, now, &mut s, seen);
-    (s.power, s.started) = (seen.power, s.started.max(seen.started));
-    let is_of_now = seen.wish == s.desired.number;
-    let waits = s.step().is_some_and(|step| {
-        matches!(step, Step::Host(_) | Step::Restart { .. } | Step::Save | Step::Restore)
-    });
-    if is_of_now && seen.ended {
-        // (The guest shut down. To start it again would be against its will.)
-        (s.desired.power, s.desired.number) = (Power::Off, s.desired.number + 1);
-        s.desired.is_suspended = false;
+
+    devices(state, now, &mut server, report);
+    server.power = report.power;
+    server.started = server.started.max(report.started);
+
+    // A report about an older desired state shows the guest's power, but ends no step.
+    let is_current = report.wish == server.desired.number;
+    let has_arrived = is_current && (report.done || report.ended);
+
+    if is_current && report.ended {
+        // The guest has shut itself down, and must not be started again.
+        server.desired.number += 1;
+        server.desired.power = Power::Off;
+        server.desired.is_suspended = false;
     }
-    let has_arrived = is_of_now && (seen.done || seen.ended);
-    if waits {
+
+    let waits_for_host =
+        matches!(server.step(), Some(Step::Host(_) | Step::Restart { .. } | Step::Save | Step::Restore));
+    if waits_for_host {
         if has_arrived {
-            return tasks::advance(state, s, now);
+            tasks::advance(state, server, now);
+        } else if is_current && report.trouble.is_some() {
+            tasks::trouble(state, server, now, report.trouble.as_deref(), report.tries);
+        } else {
+            state.compute.save(server);
         }
-        return match seen.trouble.as_deref().filter(|_| is_of_now) {
-            None => state.compute.save(s),
-            why => tasks::trouble(state, s, now, why, seen.tries),
-        };
+        return;
     }
-    // (A host that has lost its power passes through states that nobody wished.)
-    let is_stuck = seen.tries >= tasks::TRIES && s.vm_state != VmState::Suspended;
-    if s.task.is_none() && (has_arrived || is_stuck) {
-        let vm_state = tasks::vm_state(&s, s.vm_state);
-        // (An administrator may have said that it is in error.)
-        if s.vm_state != VmState::Error && vm_state != s.vm_state {
-            (s.vm_state, s.updated) = (vm_state, now);
+
+    // A host that has lost its power passes through states that nobody asked for. So the server's state
+    // follows only once the host has arrived, or keeps failing.
+    let is_stuck = report.tries >= tasks::TRIES && server.vm_state != VmState::Suspended;
+    if server.task.is_none() && (has_arrived || is_stuck) {
+        let vm_state = tasks::vm_state(&server, server.vm_state);
+        // An error stays, since an administrator may have set it.
+        if server.vm_state != VmState::Error && vm_state != server.vm_state {
+            server.vm_state = vm_state;
+            server.updated = now;
         }
     }
-    state.compute.save(s);
+    state.compute.save(server);
 }

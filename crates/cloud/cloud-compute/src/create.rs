@@ -1,5 +1,8 @@
-//! `POST /servers`: one change has the servers, their volumes and ports, the hosts that they go to, and the
-//! quota.
+//! `POST /servers`. [`create`] validates the request into a [`Plan`], asks the quotas how many servers fit,
+//! and [`make`]s each: its host, ports, volumes, and the task that will build it.
+//!
+//! All of that is one change of the state, so a refusal halfway leaves nothing behind. Nothing here touches
+//! Ceph or a host: [`crate::tasks`] does that after the commit.
 
 use crate::common::{self, links};
 use crate::mapping::{self, Mapping, Place};
@@ -64,8 +67,10 @@ pub fn check_destination(ctx: &Ctx<'_>, state: &State, host: &str, rule: &str) -
 
 /// Nothing checks an image's signature, so nobody may believe that it was checked.
 pub fn check_certificates(trusted: &[String]) -> Result<(), Fault> {
-    let absent = || Fault::absent("checks of images' signatures (trusted_image_certificates)");
-    trusted.is_empty().then_some(()).ok_or_else(absent)
+    if !trusted.is_empty() {
+        return Err(Fault::absent("checks of images' signatures (trusted_image_certificates)"));
+    }
+    Ok(())
 }
 
 /// No file is injected into a guest's disk.
@@ -76,7 +81,7 @@ pub fn check_no_files(personality: &[()]) -> Result<(), Fault> {
     }
 }
 
-/// Hints, zone and host, for the scheduler.
+/// What the scheduler must heed: flavor, zone, host and hints. Also returns the id of the server's group.
 fn need(
     ctx: &Ctx<'_>,
     state: &State,
@@ -85,46 +90,55 @@ fn need(
     size: &Size,
 ) -> Result<(Need, Option<String>), Fault> {
     let mut need = Need::of(size);
-    let is_admin = ctx.caller().has("admin");
-    if let Some(zone) = &request.availability_zone {
-        // (`zone:host:node` is for administrators.)
-        let mut parts = zone.split(':');
-        let (zone, host) = (parts.next().unwrap_or_default(), parts.next().or(parts.next()));
-        if host.is_some() && !is_admin {
-            let says = "Policy doesn't allow os_compute_api:servers:create:forced_host to be performed.";
-            return Err(Fault::forbidden(says));
+
+    if let Some(availability_zone) = &request.availability_zone {
+        // Administrators may write `zone:host` or `zone:host:node`. The node is not read.
+        let mut parts = availability_zone.split(':');
+        let zone = parts.next().unwrap_or_default();
+        let host = parts.next();
+
+        if host.is_some() && !ctx.caller().has("admin") {
+            let message = "Policy doesn't allow os_compute_api:servers:create:forced_host to be performed.";
+            return Err(Fault::forbidden(message));
         }
-        if !zone.is_empty() && !hypervisors::has_zone(&state.compute, zone) {
-            return Err(Fault::bad_request("The requested availability zone is not available"));
+        if !zone.is_empty() {
+            if !hypervisors::has_zone(&state.compute, zone) {
+                return Err(Fault::bad_request("The requested availability zone is not available"));
+            }
+            need.zone = Some(zone.to_owned());
         }
-        need.zone = Some(zone.to_owned()).filter(|z| !z.is_empty());
-        need.host = host.filter(|h| !h.is_empty()).map(str::to_owned);
+        need.host = host.filter(|host| !host.is_empty()).map(str::to_owned);
     }
+
     for host in request.host.iter().chain(&request.hypervisor_hostname) {
         check_destination(ctx, state, host, "compute:servers:create:requested_destination")?;
         need.host = Some(host.clone());
     }
+
     let hosts_of =
         |ids: &[String]| ids.iter().filter_map(|id| state.compute.servers.get(id)?.host.clone()).collect();
-    (need.same, need.not) = (hosts_of(&hints.same_host), hosts_of(&hints.different_host));
-    let group = match &hints.group {
-        None => None,
-        Some(id) => {
-            let own = state.compute.groups.get(id).filter(|g| ctx.caller().project() == Some(&g.project));
-            let says = || Fault::bad_request(format!("Instance group {id} could not be found."));
-            Some(own.ok_or_else(says)?.id.clone())
-        }
-    };
-    Ok((need, group))
+    need.same = hosts_of(&hints.same_host);
+    need.not = hosts_of(&hints.different_host);
+
+    let Some(group_id) = &hints.group else { return Ok((need, None)) };
+    match state.compute.groups.get(group_id) {
+        Some(group) if ctx.caller().project() == Some(&group.project) => Ok((need, Some(group.id.clone()))),
+        _ => Err(Fault::bad_request(format!("Instance group {group_id} could not be found."))),
+    }
 }
 
-/// Adds the needs that change with time: those of a server's cards, and of its group's other members.
-pub fn completed(state: &State, mut need: Need, s: &Server) -> Need {
-    need.wires.extend(others::wires_of(state, &s.nics));
-    let Some(g) = s.group.as_ref().and_then(|id| state.compute.groups.get(id)) else { return need };
-    let members = state.compute.servers.by(ServersBy::Group(&g.id)).filter(|other| other.id != s.id);
-    need.group =
-        Some((g.policy.clone(), g.most.unwrap_or(1), members.flat_map(Server::hosts).cloned().collect()));
+/// Adds the needs that change with time: those of a server's ports, and of its group's other members.
+pub fn completed(state: &State, mut need: Need, server: &Server) -> Need {
+    need.wires.extend(others::wires_of(state, &server.nics));
+
+    if let Some(group_id) = &server.group
+        && let Some(group) = state.compute.groups.get(group_id)
+    {
+        let members = state.compute.servers.by(ServersBy::Group(&group.id));
+        let other_members = members.filter(|member| member.id != server.id);
+        let their_hosts = other_members.flat_map(Server::hosts).cloned().collect();
+        need.group = Some((group.policy.clone(), group.most.unwrap_or(1), their_hosts));
+    }
     need
 }
 
@@ -133,12 +147,17 @@ pub fn check_image(size: &Size, image: &Image, has_disk: bool) -> Result<(), Fau
     if size.ram_mib < image.min_ram_mib {
         return Err(Fault::bad_request("Flavor's memory is too small for requested image."));
     }
-    let disk = size.disk_gib * GIB;
-    if has_disk && size.disk_gib > 0 && disk < image.bytes.max(image.min_disk_gib * GIB) {
-        return Err(Fault::bad_request(format!(
-            "Flavor's disk is too small for requested image. Flavor disk is {disk} bytes, image is {} bytes.",
-            image.bytes.max(image.min_disk_gib * GIB)
-        )));
+
+    // With a flavor of 0 GiB, the disk gets the size of the image.
+    let flavor_bytes = size.disk_gib * GIB;
+    if has_disk && size.disk_gib > 0 {
+        let image_bytes = image.bytes.max(image.min_disk_gib * GIB);
+        if flavor_bytes < image_bytes {
+            return Err(Fault::bad_request(format!(
+                "Flavor's disk is too small for requested image. Flavor disk is {flavor_bytes} bytes, image \
+                 is {image_bytes} bytes."
+            )));
+        }
     }
     Ok(())
 }
@@ -148,55 +167,76 @@ pub fn size_of(ctx: &Ctx<'_>, state: &State, flavor: &str) -> Result<Size, Fault
     Ok(flavors::find(ctx, state, flavor).map_err(|fault| Fault { status: 400, ..fault })?.size())
 }
 
+/// Validates a request, and works out what its servers have in common. It changes nothing.
 fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerHints) -> Result<Plan, Halt> {
     check_certificates(&request.trusted_image_certificates)?;
     check_no_files(&request.personality)?;
     let size = size_of(ctx, state, &request.flavor)?;
+
     let min_ram_mib = crate::image_volumes::add(ctx, state, &mut request)?;
     check_image(&size, &Image { min_ram_mib, ..Image::default() }, false)?;
+
     let mut disks = mapping::disks(&request)?;
     mapping::check_sizes(&disks, &size)?;
     mapping::add_flavor_disks(&mut disks, &size);
-    // (The first disk may name an image without `imageRef`. The caller must see that one, too.)
-    let image = match disks.first() {
+
+    // The first disk may name an image without `imageRef`. The caller must be allowed to see that one, too.
+    let image_id = match disks.first() {
         Some(Mapping { origin: Origin::Image(id), place: Place::Own, .. }) => Some(id.as_str()),
         _ => request.image.as_deref(),
     };
-    let image = match image {
-        Some(id) => Some((id.to_owned(), others::image(ctx, state, id)?)),
+    let has_local_root = disks.first().is_some_and(|disk| disk.place == Place::Own);
+    let image = match image_id {
+        Some(id) => {
+            let image = others::image(ctx, state, id)?;
+            check_image(&size, &image, has_local_root)?;
+            Some((id.to_owned(), image))
+        }
         None => None,
     };
-    let has_disk = disks.first().is_some_and(|d| d.place == Place::Own);
-    if let Some((_, image)) = &image {
-        check_image(&size, image, has_disk)?;
+
+    // Such a disk would be as large as the image, which no flavor bounds.
+    if has_local_root && size.disk_gib == 0 && !ctx.caller().has("admin") {
+        let message = "Only volume-backed servers are allowed for flavors with zero disk.";
+        return Err(Fault::forbidden(message).into());
     }
-    if has_disk && size.disk_gib == 0 && !ctx.caller().has("admin") {
-        return Err(
-            Fault::forbidden("Only volume-backed servers are allowed for flavors with zero disk.").into()
-        );
-    }
+
     let (need, group) = need(ctx, state, &request, hints, &size)?;
-    let groups = request.security_groups.into_iter().filter_map(|group| group.name).collect();
-    let (user, project) = (&ctx.caller().token.user, ctx.caller().project());
-    let project = project.ok_or_else(|| Fault::forbidden("The token is for no project."))?;
+    let security_groups = request.security_groups.into_iter().filter_map(|group| group.name).collect();
+
+    let Some(project) = ctx.caller().project() else {
+        return Err(Fault::forbidden("The token is for no project.").into());
+    };
     check_metadata(ctx, state, request.metadata.len())?;
+
+    let key_pair = match &request.key_name {
+        Some(name) => Some(key(ctx, state, name)?),
+        None => None,
+    };
+
+    // A server that boots from a volume shows no image.
+    let shown_image = match &image {
+        Some((id, _)) if has_local_root => Some(id.clone()),
+        _ => None,
+    };
+
     let now = When::from(ctx.now);
-    let draft = Server {
+    let template = Server {
         id: String::new(),
         number: 0,
         name: String::new(),
         description: request.description,
         hostname: request.hostname.unwrap_or_default(),
         project: project.to_owned(),
-        user: user.clone(),
+        user: ctx.caller().token.user.clone(),
         created: now,
         updated: now,
         launched: None,
         ended: None,
         size: size.clone(),
         old_size: None,
-        image: image.as_ref().map(|(id, _)| id.clone()).filter(|_| has_disk),
-        key: request.key_name.map(|name| key(ctx, state, &name)).transpose()?,
+        image: shown_image,
+        key: key_pair,
         user_data: request.user_data.filter(|data| !data.is_empty()),
         metadata: request.metadata,
         tags: request.tags,
@@ -225,15 +265,16 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         nics: Vec::new(),
         hardware: Default::default(),
     };
+
     Ok(Plan {
         name: request.name.trim().to_owned(),
         size,
         image,
         disks,
         networks: request.networks,
-        groups,
+        groups: security_groups,
         need,
-        draft,
+        draft: template,
     })
 }
 
@@ -249,76 +290,114 @@ pub fn check_metadata(ctx: &Ctx<'_>, state: &State, count: usize) -> Result<(), 
     }
 }
 
-/// The disks of one server, and the steps that make them.
-fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Result<Steps, Halt> {
-    let mut own = Vec::new();
+/// Gives a server its disks and reserves its volumes. Returns the steps that make them.
+fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, server: &mut Server) -> Result<Steps, Halt> {
     // From format level 2 on, `hardware::create` renames the disks for their buses.
     if plan.disks.len() > 26 {
         state.check_level(levels::CloudLevel::V2, "more than 26 disks")?;
     }
-    let mut letters = ('a'..='z').map(|c| format!("vd{c}"));
-    let mut target = || letters.next().unwrap_or_default();
-    let add = |s: &mut Server, source: Source, tag: Option<String>, target: String, id: String| {
-        s.disks.push(Disk { id, target, source, tag, plug: Plug::Coming, grown: None });
-    };
-    let size = &plan.size;
-    let mut more = 0;
-    for (n, m) in plan.disks.iter().enumerate() {
-        if m.place == Place::Own {
-            let name = match n {
-                0 => format!("{}_disk", s.id),
-                _ if m.is_swap => format!("{}_disk.swap", s.id),
-                _ => {
-                    more += 1;
-                    format!("{}_disk.eph{}", s.id, more - 1)
-                }
+    let mut device_names = ('a'..='z').map(|letter| format!("vd{letter}"));
+
+    let mut local_disks = Vec::new();
+    let mut ephemeral_count = 0;
+    for (index, mapping) in plan.disks.iter().enumerate() {
+        let target = device_names.next().unwrap_or_default();
+
+        let (id, source) = if mapping.place == Place::Own {
+            // The RBD images have the names that Nova gives them.
+            let is_root = index == 0;
+            let name = if is_root {
+                format!("{}_disk", server.id)
+            } else if mapping.is_swap {
+                format!("{}_disk.swap", server.id)
+            } else {
+                let name = format!("{}_disk.eph{ephemeral_count}", server.id);
+                ephemeral_count += 1;
+                name
             };
-            if let Some(format) = m.format.filter(|_| n > 0) {
-                formats::choose(state, s, &name, format)?;
+
+            if !is_root && let Some(format) = mapping.format {
+                formats::choose(state, server, &name, format)?;
             }
-            let (from, least) = match &m.origin {
-                Origin::Image(id) => (Some(id.clone()), plan.image.as_ref().map_or(0, |(_, i)| i.bytes)),
-                _ => (None, 0),
-            };
-            let gib = m.gib.unwrap_or(if n == 0 { size.disk_gib } else { size.ephemeral_gib });
-            let bytes = if n > 0 && m.is_swap { m.gib.unwrap_or(size.swap_mib) << 20 } else { gib * GIB };
-            own.push(NewDisk {
-                name: name.clone(),
-                from,
-                bytes: bytes.max(least),
-                packing: None,
-                format: None,
-                anew: false,
-            });
-            add(s, Source::Own(name.clone()), m.tag.clone(), target(), name);
-            continue;
-        }
-        let name = if m.origin == Origin::Blank { format!("{}-blank-vol", s.id) } else { String::new() };
-        let request = VolumeRequest { origin: m.origin.clone(), gib: m.gib, name, kind: m.kind.clone() };
-        let (target, id) = (target(), ctx.new_uuid());
-        let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target).map_err(named)?;
-        let is_bootable = state.volume.volumes.get(&volume).is_some_and(|v| v.bootable);
-        // Nova looks at the flag only if the request names no image.
-        if m.boot == Some(0) && matches!(m.origin, Origin::Volume(_)) && !is_bootable && plan.image.is_none()
-        {
-            return Err(Fault::bad_request(format!("Block Device {volume} is not bootable.")).into());
-        }
-        add(s, Source::Volume { volume, attachment, dies: m.dies }, m.tag.clone(), target, id);
+            local_disks.push(local_disk(plan, mapping, &name, is_root));
+            (name.clone(), Source::Own(name))
+        } else {
+            let id = ctx.new_uuid();
+            (id, reserve_volume(ctx, state, plan, mapping, &server.id, &target)?)
+        };
+
+        server.disks.push(Disk {
+            id,
+            target,
+            source,
+            tag: mapping.tag.clone(),
+            plug: Plug::Coming,
+            grown: None,
+        });
     }
-    formats::check_sizes(state, s, &own)?;
+    formats::check_sizes(state, server, &local_disks)?;
+
     let mut steps: Steps = Vec::new();
-    if !own.is_empty() {
-        steps.push((TaskState::BlockDeviceMapping, Step::Disks(DiskOrder::Make(own))));
+    if !local_disks.is_empty() {
+        steps.push((TaskState::BlockDeviceMapping, Step::Disks(DiskOrder::Make(local_disks))));
     }
-    guest::add_config_drive(state, s);
-    steps.extend(guest::write_config_drive(s).map(|step| (TaskState::BlockDeviceMapping, step)));
-    if s.volumes().next().is_some() {
+
+    guest::add_config_drive(state, server);
+    steps.extend(guest::write_config_drive(server).map(|step| (TaskState::BlockDeviceMapping, step)));
+
+    // The volume service makes the volumes. This step only waits for them.
+    if server.volumes().next().is_some() {
         steps.push((TaskState::BlockDeviceMapping, Step::Volumes));
     }
     Ok(steps)
 }
 
-/// A request that names something that is not there is wrong in itself.
+/// A root, swap or ephemeral disk: an RBD image that goes with its server.
+fn local_disk(plan: &Plan, mapping: &Mapping, name: &str, is_root: bool) -> NewDisk {
+    let requested_bytes = if is_root {
+        mapping.gib.unwrap_or(plan.size.disk_gib) * GIB
+    } else if mapping.is_swap {
+        // As in Nova, the size of swap is in MiB.
+        mapping.gib.unwrap_or(plan.size.swap_mib) << 20
+    } else {
+        mapping.gib.unwrap_or(plan.size.ephemeral_gib) * GIB
+    };
+
+    let (from, image_bytes) = match &mapping.origin {
+        Origin::Image(id) => (Some(id.clone()), plan.image.as_ref().map_or(0, |(_, image)| image.bytes)),
+        _ => (None, 0),
+    };
+
+    let bytes = requested_bytes.max(image_bytes);
+    NewDisk { name: name.to_owned(), from, bytes, packing: None, format: None, anew: false }
+}
+
+/// Reserves a volume for a server. Unless the mapping names an existing one, it is ordered first.
+fn reserve_volume(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    plan: &Plan,
+    mapping: &Mapping,
+    server_id: &str,
+    target: &str,
+) -> Result<Source, Halt> {
+    let name = if mapping.origin == Origin::Blank { format!("{server_id}-blank-vol") } else { String::new() };
+    let request =
+        VolumeRequest { origin: mapping.origin.clone(), gib: mapping.gib, name, kind: mapping.kind.clone() };
+    let (volume, attachment) = others::reserve(ctx, state, server_id, &request, target).map_err(named)?;
+
+    // Nova looks at the flag only if the request names no image.
+    let must_boot =
+        mapping.boot == Some(0) && matches!(mapping.origin, Origin::Volume(_)) && plan.image.is_none();
+    let is_bootable = state.volume.volumes.get(&volume).is_some_and(|volume| volume.bootable);
+    if must_boot && !is_bootable {
+        return Err(Fault::bad_request(format!("Block Device {volume} is not bootable.")).into());
+    }
+
+    Ok(Source::Volume { volume, attachment, dies: mapping.dies })
+}
+
+/// Turns 404 into 400: the absent thing is named in the request's body, and not by its URL.
 fn named(halt: Halt) -> Halt {
     match halt {
         Halt::Fault(fault) if fault.status == 404 => Halt::Fault(Fault { status: 400, ..fault }),
@@ -326,42 +405,80 @@ fn named(halt: Halt) -> Halt {
     }
 }
 
-/// Makes one server. Without a host for it, it is there all the same, in error, and says why.
-fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Result<Server, Halt> {
-    let mut s = plan.draft.clone();
-    s.id = ctx.new_uuid();
-    s.number = state.compute.number("server");
-    s.launch_index = u32::try_from(n).unwrap_or(0);
-    let suffix = if count > 1 { format!("-{}", n + 1) } else { String::new() };
-    s.name = format!("{}{suffix}", plan.name);
-    if s.hostname.is_empty() || count > 1 {
-        s.hostname = guest::default_hostname(&plan.name, &suffix, &s.id);
+/// Makes server number `index` of a request for up to `max_count`.
+fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u64) -> Result<Server, Halt> {
+    let now = When::from(ctx.now);
+
+    let mut server = plan.draft.clone();
+    server.id = ctx.new_uuid();
+    server.number = state.compute.number("server");
+    server.launch_index = u32::try_from(index).unwrap_or(0);
+
+    let is_one_of_several = max_count > 1;
+    let suffix = if is_one_of_several { format!("-{}", index + 1) } else { String::new() };
+    server.name = format!("{}{suffix}", plan.name);
+    if server.hostname.is_empty() || is_one_of_several {
+        server.hostname = guest::default_hostname(&plan.name, &suffix, &server.id);
     }
-    let wires = others::wires_for(state, &s.project, &plan.networks);
-    let need = completed(state, Need { wires, ..plan.need.clone() }, &s);
-    let turn = ctx.random_u64();
-    let found = place(&state.compute, &need, turn);
-    let action = history::begin(ctx, state, &s, "create");
-    match found {
-        Err(why) => {
-            let now = When::from(ctx.now);
-            history::end(state, &action, now, Some(why.clone()));
-            s.vm_state = VmState::Error;
-            s.fault = Some(ServerFault { code: 500, message: why, at: now });
-            state.compute.save(s.clone());
+
+    // The request's earlier servers are in the state already, so the scheduler counts them too.
+    let wires = others::wires_for(state, &server.project, &plan.networks);
+    let need = completed(state, Need { wires, ..plan.need.clone() }, &server);
+    let scheduled = place(&state.compute, &need, ctx.random_u64());
+
+    let action = history::begin(ctx, state, &server, "create");
+    let host = match scheduled {
+        Ok(host) => host,
+        Err(reason) => {
+            // As in Nova, the request succeeds. The server exists, is in error, and says why.
+            history::end(state, &action, now, Some(reason.clone()));
+            server.vm_state = VmState::Error;
+            server.fault = Some(ServerFault { code: 500, message: reason, at: now });
+            state.compute.save(server.clone());
+            return Ok(server);
         }
-        Ok(host) => {
-            s.host = Some(host);
-            s.nics = others::ports_for(ctx, state, &s, &plan.networks, &plan.groups).map_err(named)?;
-            guest::begin(state, &s);
-            let mut steps = disks(ctx, state, plan, &mut s)?;
-            crate::hardware::create(ctx, state, &mut s, &plan.disks, &mut steps)?;
-            others::bind(state, When::from(ctx.now), &s);
-            steps.push((TaskState::Spawning, Step::Host(Power::Running)));
-            tasks::begin(state, s.clone(), When::from(ctx.now), steps, None, action);
+    };
+
+    server.host = Some(host);
+    server.nics = others::ports_for(ctx, state, &server, &plan.networks, &plan.groups).map_err(named)?;
+    guest::begin(state, &server);
+
+    let mut steps = disks(ctx, state, plan, &mut server)?;
+    crate::hardware::create(ctx, state, &mut server, &plan.disks, &mut steps)?;
+    others::bind(state, now, &server);
+
+    // The host hears of the server only with this last step, when all its disks exist.
+    steps.push((TaskState::Spawning, Step::Host(Power::Running)));
+    tasks::begin(state, server.clone(), now, steps, None, action);
+    Ok(server)
+}
+
+/// Fails unless the quotas of project, user and server group allow `count` more servers.
+fn check_quotas(state: &State, plan: &Plan, count: u64) -> Result<(), Fault> {
+    let Server { project, user, group, .. } = &plan.draft;
+    let wanted = [
+        ("instances", count),
+        ("cores", count * u64::from(plan.size.vcpus)),
+        ("ram", count * plan.size.ram_mib),
+    ];
+    quotas::check(state, project, user, &wanted)?;
+
+    if let Some(group) = group {
+        quotas::check_group(&state.compute, project, user, group, count)?;
+    }
+    Ok(())
+}
+
+/// The most servers, from `min_count` to `max_count`, that the quotas allow.
+fn allowed_count(state: &State, plan: &Plan, min_count: u64, max_count: u64) -> Result<u64, Fault> {
+    let mut count = max_count;
+    loop {
+        match check_quotas(state, plan, count) {
+            Ok(()) => return Ok(count),
+            Err(fault) if count <= min_count => return Err(fault),
+            Err(_) => count -= 1,
         }
     }
-    Ok(s)
 }
 
 /// `POST /servers`.
@@ -371,46 +488,40 @@ pub fn create(
     body: CreateServer,
 ) -> Result<Accepted<CreateServerResponse>, Halt> {
     let NewServer { min_count, max_count, return_reservation_id, .. } = body.server;
-    let plan = plan(ctx, state, body.server, &body.hints.or(body.legacy_hints).unwrap_or_default())?;
-    let least = min_count.unwrap_or(1);
-    let most = max_count.unwrap_or(least).min(COUNT_MAX);
-    if least > most {
+    let hints = body.hints.or(body.legacy_hints).unwrap_or_default();
+    let plan = plan(ctx, state, body.server, &hints)?;
+
+    let min_count = min_count.unwrap_or(1);
+    let max_count = max_count.unwrap_or(min_count).min(COUNT_MAX);
+    if min_count > max_count {
         return Err(Fault::bad_request("min_count must be <= max_count").into());
     }
-    if most > 1 && !plan.draft.hostname.is_empty() {
+    if max_count > 1 && !plan.draft.hostname.is_empty() {
         return Err(Fault::bad_request("One hostname cannot be given to several instances.").into());
     }
-    // (As many as the quota lets in, but not fewer than wanted at least.)
-    let (project, user) = (&plan.draft.project, &plan.draft.user);
-    let wants = |n: u64| {
-        let wants =
-            [("instances", n), ("cores", n * u64::from(plan.size.vcpus)), ("ram", n * plan.size.ram_mib)];
-        quotas::check(state, project, user, &wants)?;
-        let group = plan.draft.group.as_deref();
-        group.map_or(Ok(()), |group| quotas::check_group(&state.compute, project, user, group, n))
-    };
-    let count = (least..=most).rev().find(|n| wants(*n).is_ok());
-    let count = match count {
-        Some(n) => n,
-        None => return Err(wants(least).err().unwrap_or_else(|| Fault::forbidden("Quota exceeded")).into()),
-    };
+    let count = allowed_count(state, &plan, min_count, max_count)?;
+
+    // The response describes only the first server.
     let mut first = None;
-    for n in 0..count {
-        let s = make(ctx, state, &plan, n, most)?;
-        first.get_or_insert(s);
+    for index in 0..count {
+        let server = make(ctx, state, &plan, index, max_count)?;
+        first.get_or_insert(server);
     }
-    let Some(s) = first else { return Err(Fault::new(500, "No server was made.").into()) };
+    let Some(server) = first else { return Err(Fault::new(500, "No server was made.").into()) };
+
     if return_reservation_id {
-        return Ok(Accepted::new(CreateServerResponse { server: None, reservation_id: Some(s.reservation) }));
+        let response = CreateServerResponse { server: None, reservation_id: Some(server.reservation) };
+        return Ok(Accepted::new(response));
     }
-    let groups = if plan.groups.is_empty() { vec!["default".to_owned()] } else { plan.groups };
-    let location = common::url(ctx, "servers", &s.id);
-    let server = CreatedServer {
-        links: links(ctx, "servers", &s.id),
-        disk_config: view::disk_config(&s),
-        security_groups: groups.into_iter().map(|name| SecurityGroup { name }).collect(),
-        admin_pass: s.admin_pass,
-        id: s.id,
+
+    let group_names = if plan.groups.is_empty() { vec!["default".to_owned()] } else { plan.groups };
+    let location = common::url(ctx, "servers", &server.id);
+    let created = CreatedServer {
+        links: links(ctx, "servers", &server.id),
+        disk_config: view::disk_config(&server),
+        security_groups: group_names.into_iter().map(|name| SecurityGroup { name }).collect(),
+        admin_pass: server.admin_pass,
+        id: server.id,
     };
-    Ok(Accepted::new(CreateServerResponse { server: Some(server), reservation_id: None }).at(location))
+    Ok(Accepted::new(CreateServerResponse { server: Some(created), reservation_id: None }).at(location))
 }

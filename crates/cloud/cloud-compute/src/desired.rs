@@ -43,29 +43,36 @@ fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
     Some(Storage { fsid: ceph.fsid.clone(), monitors: ceph.monitors.clone(), user: HOST_USER.to_owned() })
 }
 
+/// The servers that a host should have, followed by the domains that it should remove.
 fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server> {
-    let all = &state.compute;
-    let custom_cpu = cpu::of_host(all, host);
-    let server = move |s: &Server| {
-        let migration = s.next_host.as_ref().and_then(|_| live::part(state, s, host));
+    let compute = &state.compute;
+    let custom_cpu = cpu::of_host(compute, host);
+
+    let desired_state = move |server: &Server| {
+        let migration = if server.next_host.is_some() { live::part(state, server, host) } else { None };
+
         // Until its first step on a host, a server waits for its disks.
-        let is_here = s.host.as_deref() == Some(host) && s.desired.number > 0 || migration.is_some();
+        let is_assigned = server.host.as_deref() == Some(host) && server.desired.number > 0;
+        if !is_assigned && migration.is_none() {
+            return None;
+        }
+
         // A server that comes back waits until its old copy is gone.
-        let is_clear = all.leftovers.get(&Leftover::key_of(host, &s.id)).is_none();
-        let is_withheld = all.is_fenced(host) || all.holds.get(&s.id).is_some();
-        (is_here && is_clear && !is_withheld).then(|| {
-            let mut server = host_state::Server {
-                migration,
-                tpm_state: crate::tpm::of(state, s),
-                ..agents::wanted(state, s)
-            };
-            cpu::customize(&mut server.hardware, custom_cpu.as_ref());
-            logins::add_sources(state, s, host, &mut server.disks);
-            server
-        })
+        let has_old_copy = compute.leftovers.get(&Leftover::key_of(host, &server.id)).is_some();
+        let is_withheld = compute.is_fenced(host) || compute.holds.get(&server.id).is_some();
+        if has_old_copy || is_withheld {
+            return None;
+        }
+
+        let tpm_state = crate::tpm::of(state, server);
+        let mut desired = host_state::Server { migration, tpm_state, ..agents::wanted(state, server) };
+        cpu::customize(&mut desired.hardware, custom_cpu.as_ref());
+        logins::add_sources(state, server, host, &mut desired.disks);
+        Some(desired)
     };
-    let servers = all.servers.by(ServersBy::Host(host)).filter_map(server);
-    servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone))
+
+    let servers = compute.servers.by(ServersBy::Host(host)).filter_map(desired_state);
+    servers.chain(compute.leftovers.starting(&format!("{host}/")).map(gone))
 }
 
 fn consoles(state: &State, host: &str) -> Vec<host_state::Screen> {
@@ -103,21 +110,29 @@ fn respond(body: &impl Serialize) -> Reply {
     Ok(Answer::text(200, "application/json", serde_json::to_vec(body).expect("a response is JSON")))
 }
 
-/// `POST /agents/{host}/sync`. It runs at the leader, which has the questions.
+/// `POST /agents/{host}/sync`: an agent's long poll. It runs at the leader, which has the questions.
 pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
     let host = host(ctx, state)?;
     let request: SyncRequest = body(ctx)?;
     let questions = ctx.here.hosts.exchange(&host.name, request.replies);
+
     let parts = PlanParts::new(ctx.here, state, &host.name);
     let version = version(ctx, state, &host, &parts);
     let is_current = request.version == version;
+
+    // There is no news. The request waits, and runs again when a commit changes one of these topics.
     if is_current && questions.is_empty() {
         let mut topics = parts.topics();
         topics.push(Topic::Questions(&host.name).id());
         return Err(Halt::Wait(topics));
     }
+    if is_current {
+        return respond(&SyncResponse { update: None, questions });
+    }
+
+    // The agent names the parts that it has. So only the others are sent, and the cloud keeps no session.
     let has = |generation| request.generations.contains(&generation);
-    let update = (!is_current).then(|| Update {
+    let update = Update {
         version,
         storage: storage(ctx),
         local: Part::new(local_generation(state, &host, &parts), &has, || local(state, &host.name, &has)),
@@ -125,8 +140,8 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
         networks: parts.networks(&has),
         groups: parts.groups(&has),
         balancers: cloud_balancer::parts(ctx.here, state, &host.name, &has),
-    });
-    respond(&SyncResponse { update, questions })
+    };
+    respond(&SyncResponse { update: Some(update), questions })
 }
 
 /// `GET /agents/{host}/state?version=X`: the whole state, once it has another version.

@@ -136,68 +136,100 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
 }
 
 /// The higher, the better: free memory in thousandths, and what a soft policy wants.
-fn weight(need: &Need, host: &Host, room: &Used, used: &Used) -> i64 {
-    let free = room.ram_mib.saturating_sub(used.ram_mib) * 1000 / room.ram_mib.max(1);
-    let mut weight = i64::try_from(free).unwrap_or(0);
-    if let Some((policy, _, hosts)) = &need.group {
-        let there = hosts.iter().filter(|o| **o == host.name).count() as i64;
+fn weight(need: &Need, host: &Host, capacity: &Used, used: &Used) -> i64 {
+    let free_permille = capacity.ram_mib.saturating_sub(used.ram_mib) * 1000 / capacity.ram_mib.max(1);
+    let mut weight = i64::try_from(free_permille).unwrap_or(0);
+
+    // One member of the group counts as much as all of a host's memory.
+    if let Some((policy, _, member_hosts)) = &need.group {
+        let members_here = member_hosts.iter().filter(|name| **name == host.name).count() as i64;
         match policy.as_str() {
-            "soft-affinity" => weight += 1000 * there,
-            "soft-anti-affinity" => weight -= 1000 * there,
+            "soft-affinity" => weight += 1000 * members_here,
+            "soft-anti-affinity" => weight -= 1000 * members_here,
             _ => {}
         }
     }
     weight
 }
 
-/// The host for a server. The error names each condition and how many hosts it left.
+/// The host for a server, by filters and weights as in Nova's scheduler. The error names each filter and how
+/// many hosts it left.
 pub fn place(all: &Tables, need: &Need, turn: u64) -> Result<String, String> {
     let hosts = all.hosts.select([HostsBy::All]);
-    let Some(last) = hosts.seek(None, false).next() else {
+    let Some(last_host) = hosts.seek(None, false).next() else {
         return Err("No valid host was found. There are no hosts.".into());
     };
-    // Each server's search begins at another host, and goes round.
-    let first = turn % u64::from(last.number.max(1)) + 1;
-    let before = hosts.seek(None, true).take_while(|h| u64::from(h.number) < first);
+
+    // The search may stop early. So each one starts at another host and goes round, or the first hosts would
+    // get all servers.
+    let start = turn % u64::from(last_host.number.max(1)) + 1;
+    let from_start = hosts.seek(Some((start, "")), true);
+    let before_start = hosts.seek(None, true).take_while(|host| u64::from(host.number) < start);
+
     let filters = filters(all, need);
-    let (mut passed, mut found, mut enough_vcpus) = (vec![0_usize; filters.len()], Vec::new(), 0);
-    for h in hosts.seek(Some((first, "")), true).chain(before) {
-        let count = filters.iter().take_while(|(_, fits)| fits(h)).count();
-        passed[..count].iter_mut().for_each(|n| *n += 1);
-        if count < filters.len() {
+    let mut passed_by_filter = vec![0_usize; filters.len()];
+    let mut with_enough_vcpus = 0;
+    let mut candidates = Vec::new();
+    for host in from_start.chain(before_start) {
+        let passed = filters.iter().take_while(|(_, fits)| fits(host)).count();
+        for count in &mut passed_by_filter[..passed] {
+            *count += 1;
+        }
+        if passed < filters.len() {
             continue;
         }
-        let (room, used) = (room(h), used(all, &h.name));
-        if used.vcpus.saturating_add(need.vcpus) > room.vcpus {
+
+        let capacity = room(host);
+        let used = used(all, &host.name);
+        if used.vcpus.saturating_add(need.vcpus) > capacity.vcpus {
             continue;
         }
-        enough_vcpus += 1;
-        if used.ram_mib + need.ram_mib <= room.ram_mib {
-            found.push((weight(need, h, &room, &used), h));
-            if found.len() >= ENOUGH {
-                break;
-            }
+        with_enough_vcpus += 1;
+        if used.ram_mib + need.ram_mib > capacity.ram_mib {
+            continue;
+        }
+
+        candidates.push((weight(need, host, &capacity, &used), host));
+        if candidates.len() >= ENOUGH {
+            break;
         }
     }
-    // Of equal ones the first.
-    if let Some((_, best)) = found.iter().rev().max_by_key(|(weight, _)| *weight) {
-        return Ok(best.name.clone());
+
+    // `max_by_key` takes the last of equals, and the first one shall win.
+    match candidates.iter().rev().max_by_key(|(weight, _)| *weight) {
+        Some((_, best)) => Ok(best.name.clone()),
+        None => Err(no_valid_host(all, need, &filters, &passed_by_filter, with_enough_vcpus)),
     }
-    let mut story = format!("No valid host was found. There are {} hosts", all.hosts.len());
-    let mut before = 0;
-    for ((what, _), left) in filters.iter().zip(passed) {
-        if std::mem::replace(&mut before, left) == left && what.starts_with(WITH_CPU) {
+}
+
+/// The reason of a refusal. It ends with the filter that left no host.
+fn no_valid_host(
+    all: &Tables,
+    need: &Need,
+    filters: &[Filter<'_>],
+    passed_by_filter: &[usize],
+    with_enough_vcpus: usize,
+) -> String {
+    let mut message = format!("No valid host was found. There are {} hosts", all.hosts.len());
+
+    let mut left_before = 0;
+    for ((description, _), &left) in filters.iter().zip(passed_by_filter) {
+        let has_ruled_out_none = left == left_before;
+        left_before = left;
+        if has_ruled_out_none && description.starts_with(WITH_CPU) {
             continue;
         }
-        story.push_str(&format!(", {left} {what}"));
+
+        message.push_str(&format!(", {left} {description}"));
         if left == 0 {
-            return Err(story + ".");
+            return message + ".";
         }
     }
-    Err(format!(
-        "{story}, {enough_vcpus} with {} free vCPUs, 0 with {} MB of free memory.",
+
+    format!(
+        "{message}, {with_enough_vcpus} with {} free vCPUs, 0 with {} MB of free memory.",
         need.vcpus, need.ram_mib
-    ))
+    )
 }
 
 #[cfg(test)]

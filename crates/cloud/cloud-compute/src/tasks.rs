@@ -35,30 +35,35 @@ pub const TRIES: u32 = 5;
 pub const AWAIT_DISKS: Step = Step::Disks(DiskOrder::AwaitClosed { images: Vec::new(), is_reported: false });
 
 /// Begins a task for a server, and stores both. `then` is the server's state at its end; without one it is
-/// what the host says.
+/// what the host reports.
 pub fn begin(
     state: &mut State,
-    mut s: Server,
+    mut server: Server,
     now: When,
     mut steps: Steps,
     then: Option<VmState>,
     action: String,
 ) {
-    let mut first = Vec::new();
-    match s.task.take() {
-        Some(old) if old.is_cleanup() => first.extend(old.steps.into_iter().map(|(_, step)| step)),
+    // A server has one task. The new one replaces the old, but inherits the steps of a cleanup.
+    let mut preparations = Vec::new();
+    match server.task.take() {
+        Some(old) if old.is_cleanup() => preparations.extend(old.steps.into_iter().map(|(_, step)| step)),
         Some(old) => history::end(state, &old.action, now, Some("Something else was asked for.".into())),
         None => {}
     }
+
     if then != Some(VmState::Deleted) {
-        first.extend(before_imported_boot(state, &s, &steps));
-        first.extend(end_of_rescue(&s, &steps, then));
+        preparations.extend(before_imported_boot(state, &server, &steps));
+        preparations.extend(end_of_rescue(&server, &steps, then));
+
+        // Meanwhile clients see the task state of the action that they asked for.
         let task_state = steps.first().map_or(TaskState::Hidden, |(task_state, _)| *task_state);
-        steps.splice(..0, first.into_iter().map(|step| (task_state, step)));
+        steps.splice(..0, preparations.into_iter().map(|step| (task_state, step)));
     }
-    s.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
-    s.updated = now;
-    enter(state, s, now);
+
+    server.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
+    server.updated = now;
+    enter(state, server, now);
 }
 
 /// Until an import is committed its source can start the guest at any time, and
@@ -93,59 +98,77 @@ fn end_of_rescue(s: &Server, steps: &Steps, then: Option<VmState>) -> Vec<Step> 
     steps
 }
 
-/// Enters the first step that takes time, and stores the server.
-fn enter(state: &mut State, mut s: Server, now: When) {
+/// Does the steps that only change records, up to the first that must be waited for, and stores the server.
+fn enter(state: &mut State, mut server: Server, now: When) {
     loop {
-        let Some(step) = s.step().cloned() else { return finish(state, s, now) };
+        let Some(step) = server.step().cloned() else { return finish(state, server, now) };
+
         match step {
             // The guest may still run. It must lose its disks before another server can get them.
-            Step::Host(Power::Gone) if s.host.is_none() && is_left_over(state, &s) => {
-                if let Some(task) = &mut s.task {
+            Step::Host(Power::Gone) if server.host.is_none() && is_left_over(state, &server) => {
+                if let Some(task) = &mut server.task {
                     task.steps[0].1 = Step::Disks(DiskOrder::Fence(Vec::new()));
                 }
                 break;
             }
-            Step::Host(Power::Gone) if s.host.is_none() => {}
-            // (A host that is down cannot say that a domain is gone. It removes it when it comes back.)
-            Step::Host(Power::Gone) if s.is_going() && !is_up(state, &s) => {
-                let host = s.host.take().unwrap_or_default();
-                let (server, number) = (s.id.clone(), s.number);
-                state.compute.leftovers.put(Leftover { host, server, number, is_inert: false });
+            Step::Host(Power::Gone) if server.host.is_none() => {}
+            // A host that is down cannot report that a domain is gone. It removes it when it comes back.
+            Step::Host(Power::Gone) if server.is_going() && !is_up(state, &server) => {
+                let host = server.host.take().unwrap_or_default();
+                let leftover =
+                    Leftover { host, server: server.id.clone(), number: server.number, is_inert: false };
+                state.compute.leftovers.put(leftover);
                 continue;
             }
-            Step::Host(power) => break set_power(&mut s, power, false),
-            Step::Save => break set_power(&mut s, Power::Off, true),
-            Step::Restore => break set_power(&mut s, Power::Paused, true),
-            Step::Restart { hard } => {
-                (s.desired.number, s.desired.is_suspended) = (s.desired.number + 1, false);
-                (s.desired.power, s.desired.start, s.desired.hard) =
-                    (Power::Running, s.desired.start + 1, hard);
+
+            // These change the desired state, and end with the agent's report.
+            Step::Host(power) => {
+                set_power(&mut server, power, false);
                 break;
             }
-            Step::Disks(_) | Step::Volumes | Step::Image(_) | Step::Migration | Step::AwaitRestore => break,
-            Step::Move => {
-                let next = s.next_host.take();
-                s.next_host = std::mem::replace(&mut s.host, next);
-                others::bind(state, now, &s);
+            Step::Save => {
+                set_power(&mut server, Power::Off, true);
+                break;
             }
-            Step::Size(size) => s.go_back_to(size),
+            Step::Restore => {
+                set_power(&mut server, Power::Paused, true);
+                break;
+            }
+            Step::Restart { hard } => {
+                set_power(&mut server, Power::Running, false);
+                server.desired.start += 1;
+                server.desired.hard = hard;
+                break;
+            }
+
+            // Others find these in the stored server, and end them.
+            Step::Disks(_) | Step::Volumes | Step::Image(_) | Step::Migration | Step::AwaitRestore => break,
+
+            // The rest is done within this change.
+            Step::Move => {
+                std::mem::swap(&mut server.host, &mut server.next_host);
+                others::bind(state, now, &server);
+            }
+            Step::Size(size) => server.go_back_to(size),
             Step::Reimage(reimage) => {
-                if let Err(fault) = others::begin_reimage(state, now, &s, reimage) {
-                    return give_up(state, s, now, fault.message);
+                if let Err(fault) = others::begin_reimage(state, now, &server, reimage) {
+                    return give_up(state, server, now, fault.message);
                 }
             }
             Step::Rotate { project, backup_type, keep } => {
-                others::rotate_backups(state, now, &s, &project, &backup_type, keep);
+                others::rotate_backups(state, now, &server, &project, &backup_type, keep);
             }
-            Step::Rescue(disk) => s.rescue = disk,
+            Step::Rescue(disk) => server.rescue = disk,
             Step::Leave => {
-                s.host = None;
-                others::bind(state, now, &s);
+                server.host = None;
+                others::bind(state, now, &server);
             }
         }
-        pass(&mut s, now);
+
+        pass(&mut server, now);
     }
-    state.compute.save(s);
+
+    state.compute.save(server);
 }
 
 /// Ends a task that cannot go on. The server is in error, and takes other actions.
@@ -157,8 +180,10 @@ pub fn give_up(state: &mut State, mut s: Server, now: When, why: String) {
     state.compute.save(Server { vm_state: VmState::Error, updated: now, ..s });
 }
 
-fn set_power(s: &mut Server, power: Power, is_suspended: bool) {
-    s.desired = DesiredState { number: s.desired.number + 1, power, hard: false, is_suspended, ..s.desired };
+/// The desired state gets a new number, so that a report about an older one cannot end the step.
+fn set_power(server: &mut Server, power: Power, is_suspended: bool) {
+    let number = server.desired.number + 1;
+    server.desired = DesiredState { number, power, hard: false, is_suspended, ..server.desired };
 }
 
 fn is_up(state: &State, s: &Server) -> bool {
@@ -178,10 +203,11 @@ pub fn without(state: &mut State, host: &str, now: When) {
 }
 
 /// The first step has ended.
-fn pass(s: &mut Server, now: When) {
-    if let Some(t) = &mut s.task {
-        t.steps.remove(0);
-        (t.since, t.trouble) = (now, None);
+fn pass(server: &mut Server, now: When) {
+    if let Some(task) = &mut server.task {
+        task.steps.remove(0);
+        task.since = now;
+        task.trouble = None;
     }
 }
 
@@ -212,27 +238,32 @@ pub fn vm_state(s: &Server, now: VmState) -> VmState {
     }
 }
 
-fn finish(state: &mut State, mut s: Server, now: When) {
-    let Some(task) = s.task.take() else { return state.compute.save(s) };
+/// Ends a task whose steps are all done.
+fn finish(state: &mut State, mut server: Server, now: When) {
+    let Some(task) = server.task.take() else { return state.compute.save(server) };
+
+    // The action of a late task has ended already, with its error.
     if !task.late {
         history::end(state, &task.action, now, None);
     }
-    migrations::task_finished(state, &s.id, now);
-    s.updated = now;
-    s.vm_state = match task.then {
-        // An administrator has said so.
+    migrations::task_finished(state, &server.id, now);
+
+    server.updated = now;
+    server.vm_state = match task.then {
+        // An administrator has set this state, so the guest's power does not change it.
         Some(VmState::Error) => VmState::Error,
-        then => vm_state(&s, then.unwrap_or(s.vm_state)),
+        then => vm_state(&server, then.unwrap_or(server.vm_state)),
     };
-    match s.vm_state {
-        VmState::Deleted => return bury(state, s, now),
+    match server.vm_state {
+        VmState::Deleted => return bury(state, server, now),
         VmState::Error => {}
-        _ => s.fault = None,
+        _ => server.fault = None,
     }
-    if s.power == Power::Running && s.launched.is_none() {
-        s.launched = Some(now);
+
+    if server.power == Power::Running && server.launched.is_none() {
+        server.launched = Some(now);
     }
-    state.compute.save(s);
+    state.compute.save(server);
 }
 
 /// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
@@ -371,51 +402,66 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
     }
 }
 
-/// Work on disks that servers want.
+/// The work on disks that servers wait for. Jobs are derived from the records, so a new leader finds them.
 pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
-    let (servers, key) = (&state.compute.servers, |id: &str| format!("{JOB_PREFIX}{id}"));
+    let servers = &state.compute.servers;
+    let job_key = |id: &str| format!("{JOB_PREFIX}{id}");
+
     if changes.is_all {
-        let job = |s: &Server| Some(Job { key: key(&s.id), order: Order::Disks(order(state, s)?) });
-        return JobUpdate::All(servers.by(ServersBy::Work).filter_map(job).collect());
+        let job_of = |server: &Server| {
+            Some(Job { key: job_key(&server.id), order: Order::Disks(order(state, server)?) })
+        };
+        return JobUpdate::All(servers.by(ServersBy::Work).filter_map(job_of).collect());
     }
+
+    // After a commit, only the servers that it concerns are looked at.
     let of_volumes = changes.of::<Volume>().flat_map(|id| servers.by(ServersBy::Volume(id)));
     let of_images = changes.of::<Image>().flat_map(|id| servers.by(ServersBy::NewImage(id)));
+    let waiting = of_volumes.chain(of_images).map(|server| server.id.as_str());
     let of_leftovers = changes.of::<Leftover>().filter_map(|key| Some(key.rsplit_once('/')?.1));
     // An order that has ended may have been out of date: a config drive is made of many records.
     let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
-    let waiting = of_volumes.chain(of_images).map(|s| s.id.as_str());
     let ids = changes.of::<Server>().chain(waiting).chain(of_leftovers).chain(ended);
-    let wanted = |id| servers.get(id).and_then(|s| order(state, s)).map(Order::Disks);
-    JobUpdate::Only(ids.map(|id| (key(id), wanted(id))).collect())
+
+    let order_of = |id| servers.get(id).and_then(|server| order(state, server)).map(Order::Disks);
+    JobUpdate::Only(ids.map(|id| (job_key(id), order_of(id))).collect())
 }
 
-/// Takes the result of one of them.
+/// Takes the outcome of a job, and ends the step that waited for it.
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
-    for s in others::grown(state, job) {
-        let request = format!(
-            "req-{}",
-            uuid_of(&mac(b"extend", &[s.id.as_bytes(), &When::from(now).as_micros().to_le_bytes()]))
-        );
-        let owner = Some((s.user.clone(), s.project.clone()));
-        let action = history::record(state, &s, "extend_volume", request, owner, now.into());
-        history::end(state, &action, now.into(), None);
+    let now = When::from(now);
+    for server in others::grown(state, job) {
+        record_volume_extension(state, &server, now);
     }
-    let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix(JOB_PREFIX)) else { return };
-    let Some(s) = state.compute.servers.get(id).cloned() else { return };
-    if order(state, &s).as_ref() != Some(done) {
+
+    let Order::Disks(done) = &job.order else { return };
+    let Some(id) = job.key.strip_prefix(JOB_PREFIX) else { return };
+    let Some(server) = state.compute.servers.get(id).cloned() else { return };
+
+    // The server may have got another task while the job ran.
+    if order(state, &server).as_ref() != Some(done) {
         return;
     }
-    let now = When::from(now);
-    match (outcome, ready(state, &s)) {
-        (Outcome::Failed { why, again: false }, _) => fail(state, s, now, why.clone()),
-        (Outcome::Failed { why, again: true }, _) => trouble(state, s, now, Some(why), 0),
+
+    let is_shelving = server.task.as_ref().is_some_and(|task| task.then == Some(VmState::ShelvedOffloaded));
+    match (outcome, ready(state, &server)) {
+        (Outcome::Failed { why, again: false }, _) => fail(state, server, now, why.clone()),
+        (Outcome::Failed { why, again: true }, _) => trouble(state, server, now, Some(why), 0),
         // A shelved server keeps its disks, so it does not need the image.
-        (_, Err(_)) if s.task.as_ref().is_some_and(|t| t.then == Some(VmState::ShelvedOffloaded)) => {
-            advance(state, s, now);
-        }
-        (_, Err(why)) => fail(state, s, now, why),
-        _ => advance(state, s, now),
+        (_, Err(_)) if is_shelving => advance(state, server, now),
+        (_, Err(why)) => fail(state, server, now, why),
+        (_, Ok(_)) => advance(state, server, now),
     }
+}
+
+/// No request is at hand when a volume has grown, so the action's request id is derived.
+fn record_volume_extension(state: &mut State, server: &Server, now: When) {
+    let digest = mac(b"extend", &[server.id.as_bytes(), &now.as_micros().to_le_bytes()]);
+    let request_id = format!("req-{}", uuid_of(&digest));
+    let owner = Some((server.user.clone(), server.project.clone()));
+
+    let action = history::record(state, server, "extend_volume", request_id, owner, now);
+    history::end(state, &action, now, None);
 }
 
 /// Steps that take too long.

@@ -45,38 +45,45 @@ pub enum Next {
     Device(String, Plugged, Order),
 }
 
-fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
-    let uuid = id(&s.id);
-    let is_active = k.state.is_some_and(State::is_active);
-    let grace = Duration::from_secs(if s.hard { 0 } else { s.hardware.shutdown_seconds });
-    let off = || Order::Stop(uuid, if grace.is_zero() { Stop::Now } else { Stop::Guest(grace) });
-    match s.power {
-        Power::Gone => k.state.map(|_| Order::Remove(uuid)),
-        Power::Off if k.state.is_none() => Some(Order::Define(Box::new(domain(storage, s)))),
-        Power::Off if s.is_suspended => is_active.then_some(Order::Save(uuid)),
-        Power::Off => is_active.then(off),
-        Power::Running | Power::Paused => {
-            if is_active && k.started < s.start {
-                return Some(off());
-            }
-            // (A guest that ended by itself stays off until somebody wishes something else.)
-            if !is_active && k.ended_at == Some(s.wish) {
+/// The command that brings a domain closer to its desired power state, if there is one.
+fn power(storage: &Storage, server: &Server, known: &Known) -> Option<Order> {
+    let uuid = id(&server.id);
+    let is_defined = known.state.is_some();
+    let is_active = known.state.is_some_and(State::is_active);
+
+    let define = || Order::Define(Box::new(domain(storage, server)));
+    let grace = Duration::from_secs(if server.hard { 0 } else { server.hardware.shutdown_seconds });
+    let stop = || Order::Stop(uuid, if grace.is_zero() { Stop::Now } else { Stop::Guest(grace) });
+
+    match server.power {
+        Power::Gone if is_defined => Some(Order::Remove(uuid)),
+        Power::Gone => None,
+
+        Power::Off if !is_defined => Some(define()),
+        Power::Off if !is_active => None,
+        Power::Off if server.is_suspended => Some(Order::Save(uuid)),
+        Power::Off => Some(stop()),
+
+        Power::Running | Power::Paused if !is_active => {
+            // A guest that has shut itself down stays off until the desired state changes.
+            if known.ended_at == Some(server.wish) {
                 return None;
             }
-            if !is_active {
-                let start = if s.is_suspended { Order::Restore(uuid) } else { Order::Start(uuid) };
-                // (Defined anew before each start: monitors, cards and disks may be others.)
-                return match k.state.is_none() || k.defined != s.wish {
-                    true => Some(Order::Define(Box::new(domain(storage, s)))),
-                    false => s.disk_sources().all(DiskSource::is_ready).then_some(start),
-                };
+            // The domain is defined anew before a start, since monitors, ports and disks may have changed.
+            if !is_defined || known.defined != server.wish {
+                return Some(define());
             }
-            match (s.power, k.state) {
-                (Power::Running, Some(State::Paused)) => Some(Order::Resume(uuid)),
-                (Power::Paused, Some(State::Running)) => Some(Order::Pause(uuid)),
-                _ => None,
+            if !server.disk_sources().all(DiskSource::is_ready) {
+                return None;
             }
+            Some(if server.is_suspended { Order::Restore(uuid) } else { Order::Start(uuid) })
         }
+
+        // A reboot is a stop. The next round then finds the domain off, and starts it.
+        Power::Running | Power::Paused if known.started < server.start => Some(stop()),
+        Power::Running if known.state == Some(State::Paused) => Some(Order::Resume(uuid)),
+        Power::Paused if known.state == Some(State::Running) => Some(Order::Pause(uuid)),
+        Power::Running | Power::Paused => None,
     }
 }
 
@@ -102,11 +109,12 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
     disks.chain(ports).chain(grown).next()
 }
 
-/// See the module's documentation.
-pub fn next(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool) -> Next {
-    match power(storage, s, k) {
+/// The next command for a server: its power comes first, and then its devices. The agent asks again after
+/// each command, so it keeps no plan that a crash or a newer desired state could outdate.
+pub fn next(storage: &Storage, server: &Server, known: &Known, skip: &dyn Fn(&str) -> bool) -> Next {
+    match power(storage, server, known) {
         Some(order) => Next::Power(order),
-        None => device(storage, s, k, skip).unwrap_or(Next::Nothing),
+        None => device(storage, server, known, skip).unwrap_or(Next::Nothing),
     }
 }
 
