@@ -48,10 +48,21 @@ pub(crate) async fn each_chunk<E>(count: usize, work: impl AsyncFn(usize) -> Res
 /// The snapshot of an earlier backup, if the image still has it and can be compared with it.
 fn base(image: &LocalImage, disk: &Disk) -> Option<rbd::Snap> {
     let header = image.header();
-    let (old, new) = (header.user_snap(&disk.snapshot).ok()?, header.snap(image.snap()).ok()?);
-    let is_same = disk.image_id == image.id() && old.info.id.0 == disk.snapshot_id;
+    let old = header.user_snap(&disk.snapshot).ok()?;
+    let new = header.snap(image.snap()).ok()?;
+
+    // A name proves nothing: the image or its snapshot may have been made anew under it.
+    if disk.image_id != image.id() || old.info.id.0 != disk.snapshot_id {
+        return None;
+    }
+    if old.info.id > new.info.id {
+        return None;
+    }
     // A clone that has shrunk loses its parent's bytes, and no object shows that.
-    (is_same && old.info.id <= new.info.id && old.overlap == new.overlap).then(|| old.clone())
+    if old.overlap != new.overlap {
+        return None;
+    }
+    Some(old.clone())
 }
 
 impl Repository {
@@ -82,44 +93,53 @@ impl Repository {
         image: &LocalImage,
         earlier: Option<(&Node, &Disk)>,
     ) -> anyhow::Result<(Node, Disk, u64)> {
-        let (header, size) = (image.header(), image.size());
+        let header = image.header();
+        let size = image.size();
         let snap = header.snap(image.snap())?.clone();
-        let earlier = earlier.and_then(|(node, disk)| Some((node, base(image, disk)?)));
-        let count = size.div_ceil(CHUNK_BYTES) as usize;
+        let chunk_count = size.div_ceil(CHUNK_BYTES) as usize;
 
-        // `None` is a chunk that must be read.
+        // Each backup names all chunks of its disk, so it needs no other backup. The list starts as the
+        // earlier backup's, or as zeros. `None` is a chunk that must be read.
+        let earlier = earlier.and_then(|(file, disk)| Some((file, base(image, disk)?)));
         let mut chunks: Vec<Option<Id>> = match &earlier {
-            Some((old, _)) => backup_core::chunks::inherited(old, size, &self.index.borrow()),
+            Some((file, _)) => backup_core::chunks::inherited(file, size, &self.index.borrow()),
             None => self.blank_chunks(size, snap.overlap.unwrap_or(0)).await?,
         };
-        let mark = |offset: u64, length: u64| {
-            let end = ((offset + length).div_ceil(CHUNK_BYTES) as usize).min(count);
-            chunks[((offset / CHUNK_BYTES) as usize).min(end)..end].fill(None);
-        };
-        image.touched_since(earlier.map(|(_, snap)| snap.info.id), mark).await?;
 
-        let unread: Vec<usize> = (0..count).filter(|n| chunks[*n].is_none()).collect();
-        let read = unread.iter().map(|n| chunk_length(size, *n)).sum();
-        let progress = Progress::new(format!("saving {pool}/{}", image.name()), unread.len());
-        let save = async |n: usize| {
-            let bytes = image.read(n as u64 * CHUNK_BYTES, chunk_length(size, n)).await?;
-            ensure!(bytes.len() as u64 == chunk_length(size, n), "the snapshot has changed its size");
-            Ok((n, self.put_blob(BlobKind::Data, bytes).await?))
+        // The OSDs say what has changed. The object map could, but librbd's rollback leaves it wrong.
+        let since = earlier.map(|(_, base_snap)| base_snap.info.id);
+        let mark_changed = |offset: u64, length: u64| {
+            let end = ((offset + length).div_ceil(CHUNK_BYTES) as usize).min(chunk_count);
+            let start = ((offset / CHUNK_BYTES) as usize).min(end);
+            chunks[start..end].fill(None);
         };
-        let mut saved = stream::iter(unread).map(save).buffer_unordered(AT_ONCE);
-        while let Some((n, id)) = saved.try_next().await? {
-            chunks[n] = Some(id);
+        image.touched_since(since, mark_changed).await?;
+
+        let to_read: Vec<usize> = (0..chunk_count).filter(|index| chunks[*index].is_none()).collect();
+        let bytes_read = to_read.iter().map(|index| chunk_length(size, *index)).sum();
+        let progress = Progress::new(format!("saving {pool}/{}", image.name()), to_read.len());
+
+        let save_chunk = async |index: usize| {
+            let length = chunk_length(size, index);
+            let bytes = image.read(index as u64 * CHUNK_BYTES, length).await?;
+            ensure!(bytes.len() as u64 == length, "the snapshot has changed its size");
+
+            let blob = self.put_blob(BlobKind::Data, bytes).await?;
+            Ok((index, blob))
+        };
+        let mut saved = stream::iter(to_read).map(save_chunk).buffer_unordered(AT_ONCE);
+        while let Some((index, blob)) = saved.try_next().await? {
+            chunks[index] = Some(blob);
             progress.step();
         }
-        // A snapshot that was removed meanwhile reads as zeros.
-        let now = rbd::Header::load(image.pool(), image.id(), true).await?;
-        ensure!(
-            now.user_snap(&snap.info.name).is_ok_and(|s| s.info.id == snap.info.id),
-            "its snapshot was removed"
-        );
 
-        let text = |(key, value): (String, Bytes)| Some((key, String::from_utf8(value.into()).ok()?));
-        let disk = Disk {
+        // A snapshot that was removed meanwhile reads as zeros, without any error.
+        let header_now = rbd::Header::load(image.pool(), image.id(), true).await?;
+        let still_exists = header_now.user_snap(&snap.info.name).is_ok_and(|now| now.info.id == snap.info.id);
+        ensure!(still_exists, "its snapshot was removed");
+
+        let as_text = |(key, value): (String, Bytes)| Some((key, String::from_utf8(value.into()).ok()?));
+        let description = Disk {
             pool: pool.to_owned(),
             image: image.name(),
             image_id: image.id().to_owned(),
@@ -127,8 +147,9 @@ impl Repository {
             snapshot_id: snap.info.id.0,
             order: header.layout.order(),
             features: header.features,
-            metadata: image.metadata().await?.into_iter().filter_map(text).collect(),
+            metadata: image.metadata().await?.into_iter().filter_map(as_text).collect(),
         };
-        Ok((Node::file(name, timestamp(time), size, chunks.into_iter().flatten().collect()), disk, read))
+        let file = Node::file(name, timestamp(time), size, chunks.into_iter().flatten().collect());
+        Ok((file, description, bytes_read))
     }
 }

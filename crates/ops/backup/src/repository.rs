@@ -166,7 +166,9 @@ impl Repository {
     pub(crate) async fn put_file(&self, folder: &str, value: &impl Serialize) -> anyhow::Result<Id> {
         let file = encode_file(&self.key, random(), value);
         let id = Id::of(&file);
-        self.store.put(&path(folder, id), file.into()).await.map(|()| id)
+
+        self.store.put(&path(folder, id), file.into()).await?;
+        Ok(id)
     }
 
     /// `None` if it is missing. The outer error is the store's, and says nothing of the file.
@@ -253,15 +255,21 @@ impl Repository {
 
     /// Stores a blob, unless the repository has it.
     pub(crate) async fn put_blob(&self, kind: BlobKind, content: Bytes) -> anyhow::Result<Id> {
-        let (key, bytes) = (self.key.clone(), content.clone());
-        let id = spawn_blocking(move || Id::of(&bytes)).await?;
+        // Hashing and encryption run on other threads, since this one also serves the job's Ceph client.
+        let to_hash = content.clone();
+        let id = spawn_blocking(move || Id::of(&to_hash)).await?;
         if self.has_blob(kind, id) {
             return Ok(id);
         }
+
+        // Each blob gets a pack of its own. So no pack is ever partly unused, and pruning copies nothing.
+        let key = self.key.clone();
         let (pack, file) =
             spawn_blocking(move || pack::build(&key, [random(), random()], kind, id, &content)).await?;
         self.written.set(self.written.get() + file.len() as u64);
         self.store.put(&path(DATA, pack.id), file.into()).await?;
+
+        // Only a pack that is stored may enter the index.
         self.index.borrow_mut().add(pack.clone());
         self.unindexed.borrow_mut().push(pack);
         if self.unindexed.borrow().len().is_multiple_of(UNINDEXED_MAX) {
@@ -273,12 +281,15 @@ impl Repository {
     /// The packs stay unindexed until their file is stored, so a flush that fails or is dropped loses none.
     async fn flush_index(&self) -> anyhow::Result<()> {
         let packs = self.unindexed.borrow().clone();
-        if let Some(last) = packs.last().map(|pack| pack.id) {
-            self.check_lock()?;
-            self.put_file(INDEX, &IndexFile { packs }).await?;
-            let mut unindexed = self.unindexed.borrow_mut();
-            let stored = unindexed.iter().position(|pack| pack.id == last).map_or(0, |at| at + 1);
-            unindexed.drain(..stored);
+        let Some(last_id) = packs.last().map(|pack| pack.id) else { return Ok(()) };
+
+        self.check_lock()?;
+        self.put_file(INDEX, &IndexFile { packs }).await?;
+
+        // Other chunks were stored meanwhile. They may have added packs, or flushed these.
+        let mut unindexed = self.unindexed.borrow_mut();
+        if let Some(last) = unindexed.iter().position(|pack| pack.id == last_id) {
+            unindexed.drain(..=last);
         }
         Ok(())
     }
@@ -332,25 +343,43 @@ impl Repository {
     }
 
     /// Ends a backup whose files are stored. `origin` is the cluster's FSID.
+    ///
+    /// The backup exists once its snapshot file does, so that is written last. A crash before leaves only
+    /// packs that no backup names, and pruning removes those.
     pub async fn commit(
         &self,
         origin: &str,
         item: &Item,
         time: i64,
         tags: &[(&str, &str)],
-        Files { manifest, mut nodes }: Files,
+        files: Files,
     ) -> anyhow::Result<Backup> {
+        let Files { manifest, mut nodes } = files;
         let bytes: u64 = nodes.values().map(|node| node.size).sum();
+
         let manifest = serde_json::to_vec_pretty(&Manifest { format: Manifest::FORMAT, ..manifest })?;
-        nodes.insert(Manifest::FILE.into(), self.put_bytes(Manifest::FILE, time, manifest.into()).await?);
-        let mut tree = serde_json::to_vec(&Tree { nodes: nodes.into_values().collect() })?;
-        tree.push(b'\n');
-        let tree = self.put_blob(BlobKind::Tree, tree.into()).await?;
+        let manifest_node = self.put_bytes(Manifest::FILE, time, manifest.into()).await?;
+        nodes.insert(Manifest::FILE.into(), manifest_node);
+
+        let mut tree_json = serde_json::to_vec(&Tree { nodes: nodes.into_values().collect() })?;
+        tree_json.push(b'\n');
+        let tree = self.put_blob(BlobKind::Tree, tree_json.into()).await?;
+
         self.flush_index().await?;
-        let tags = tags.iter().map(|(key, value)| format!("{key}={value}")).chain([format!("bytes={bytes}")]);
-        let (paths, hostname) = (vec![item.path()], origin.to_owned());
-        let snapshot = Snapshot { time: timestamp(time), tree, paths, hostname, tags: tags.collect() };
+
+        let mut tags: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        tags.push(format!("bytes={bytes}"));
+        let snapshot = Snapshot {
+            time: timestamp(time),
+            tree,
+            paths: vec![item.path()],
+            hostname: origin.to_owned(),
+            tags,
+        };
+
+        // If the lock has lapsed, pruning may have deleted this backup's packs.
         self.check_lock()?;
-        Ok(Backup { id: self.put_file(SNAPSHOTS, &snapshot).await?, item: item.clone(), snapshot })
+        let id = self.put_file(SNAPSHOTS, &snapshot).await?;
+        Ok(Backup { id, item: item.clone(), snapshot })
     }
 }

@@ -1,4 +1,5 @@
-//! The job `backup`.
+//! The job `backup`. [`run`] saves each selected item, and then applies the schedule's retention.
+//! [`Saver::save`] does one item: it snapshots the disks, stores them, and commits the backup.
 //!
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
 
@@ -57,13 +58,17 @@ fn has_local_disk(resource: &Resource) -> bool {
     local_disks(resource).next().is_some()
 }
 
-/// Removes an image's snapshots that pass a test.
-async fn remove_snapshots(image: &LocalImage, goes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-    for snap in image.snaps().await?.into_iter().filter(|snap| goes(&snap.info.name)) {
+/// Removes an image's snapshots whose names are obsolete.
+async fn remove_snapshots(image: &LocalImage, is_obsolete: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+    for snap in image.snaps().await? {
+        if !is_obsolete(&snap.info.name) {
+            continue;
+        }
+
         match image.snap_remove(snap.info.id).await {
             Ok(()) | Err(Errno::ENOENT) => {}
-            Err(e) => {
-                return Err(e).with_context(|| format!("cannot remove the snapshot {}", snap.info.name));
+            Err(error) => {
+                return Err(error).with_context(|| format!("cannot remove the snapshot {}", snap.info.name));
             }
         }
     }
@@ -77,17 +82,23 @@ pub async fn with_images<T>(
     work: impl AsyncFnOnce(&[LocalImage]) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let mut images = Vec::new();
-    let result = async {
-        for (name, image) in places {
-            let opened = LocalImage::open(&pool(rados, name).await?, image, &Open::default()).await;
-            images.push(opened.with_context(|| format!("cannot open {name}/{image}"))?);
+    let open_and_work = async {
+        for (pool_name, image_name) in places {
+            let pool = pool(rados, pool_name).await?;
+            let opened = LocalImage::open(&pool, image_name, &Open::default()).await;
+            images.push(opened.with_context(|| format!("cannot open {pool_name}/{image_name}"))?);
         }
         work(&images).await
     };
-    let mut result = result.await;
+    let mut result = open_and_work.await;
+
+    // Each image is closed whatever has failed, and the first error is reported.
     for image in images {
-        let closed = image.close().await;
-        result = result.and_then(|value| Ok(closed.map(|()| value)?));
+        if let Err(error) = image.close().await
+            && result.is_ok()
+        {
+            result = Err(error.into());
+        }
     }
     result
 }
@@ -105,16 +116,21 @@ pub async fn release(
     spared: &BTreeSet<(&str, &str)>,
 ) -> anyhow::Result<()> {
     let prefix = snapshot_prefix(repository, backup.schedule());
-    for disk in repository.files(backup).await?.manifest.disks.values() {
-        let place = (disk.pool.as_str(), disk.image.as_str());
-        if !spared.contains(&place) && disk.snapshot.starts_with(&prefix) {
-            let remove = async |images: &[LocalImage]| {
-                remove_snapshots(&images[0], |name| name.starts_with(&prefix)).await
-            };
-            match with_images(rados, [place], remove).await {
-                Err(e) if e.downcast_ref() == Some(&Errno::ENOENT) => {}
-                removed => removed?,
-            }
+    let files = repository.files(backup).await?;
+
+    for disk in files.manifest.disks.values() {
+        let location = (disk.pool.as_str(), disk.image.as_str());
+        if spared.contains(&location) || !disk.snapshot.starts_with(&prefix) {
+            continue;
+        }
+
+        let remove = async |images: &[LocalImage]| {
+            remove_snapshots(&images[0], |name| name.starts_with(&prefix)).await
+        };
+        match with_images(rados, [location], remove).await {
+            // The disk was deleted since.
+            Err(error) if error.downcast_ref() == Some(&Errno::ENOENT) => {}
+            removed => removed?,
         }
     }
     Ok(())
@@ -132,8 +148,11 @@ struct Saver<'a> {
 impl Saver<'_> {
     async fn commit(&self, item: &Item, name: &str, files: Files) -> anyhow::Result<()> {
         // restic splits tags at commas.
-        let tags = [("schedule", self.run.name.as_str()), ("name", &name.replace(',', ";"))];
-        self.repository.commit(&self.cluster.fsid(), item, self.run.at, &tags, files).await.map(drop)
+        let name = name.replace(',', ";");
+        let tags = [("schedule", self.run.name.as_str()), ("name", name.as_str())];
+
+        self.repository.commit(&self.cluster.fsid(), item, self.run.at, &tags, files).await?;
+        Ok(())
     }
 
     async fn save_records(&self) -> anyhow::Result<()> {
@@ -146,6 +165,7 @@ impl Saver<'_> {
         self.commit(&records_item(), if is_whole { WHOLE_CLOUD } else { "" }, files).await
     }
 
+    /// Stores the RBD snapshot `snapshot` of each disk, and commits them as one backup.
     async fn save_disks(
         &mut self,
         item: &Item,
@@ -159,23 +179,30 @@ impl Saver<'_> {
         {
             files.manifest.settings = settings(api, item, resource).await?;
         }
+
         for disk in local_disks(resource) {
-            let how = Open { snap: Some(snapshot.to_owned()), read_only: true, ..Open::default() };
-            let image =
-                LocalImage::open(&pool(&self.cluster.rados, &disk.pool).await?, &disk.image, &how).await?;
-            let same = earlier.manifest.disks.iter().find(|(_, old)| old.image_id == image.id());
-            let earlier = same.and_then(|(name, old)| Some((earlier.nodes.get(name)?, old)));
-            let saved =
-                self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, earlier).await;
+            let at_snapshot = Open { snap: Some(snapshot.to_owned()), read_only: true, ..Open::default() };
+            let pool = pool(&self.cluster.rados, &disk.pool).await?;
+            let image = LocalImage::open(&pool, &disk.image, &at_snapshot).await?;
+
+            // The earlier backup of a disk is found by the image's id. Its device's name may have changed.
+            let same_image = earlier.manifest.disks.iter().find(|(_, old)| old.image_id == image.id());
+            let base = same_image.and_then(|(device, old)| Some((earlier.nodes.get(device)?, old)));
+
+            let saved = self.repository.save_disk(&disk.device, self.run.at, &disk.pool, &image, base).await;
             image.close().await?;
-            let (node, description, read) = saved.with_context(|| format!("{}/{}", disk.pool, disk.image))?;
+            let (node, description, bytes_read) =
+                saved.with_context(|| format!("{}/{}", disk.pool, disk.image))?;
+
             files.nodes.insert(disk.device.clone(), node);
             files.manifest.disks.insert(disk.device.clone(), description);
-            self.read += read;
+            self.read += bytes_read;
         }
+
         self.commit(item, &resource.name, files).await
     }
 
+    /// Makes one backup of a server, volume or image. `last` is its newest earlier one.
     async fn save(
         &mut self,
         item: &Item,
@@ -184,11 +211,11 @@ impl Saver<'_> {
         tally: &mut Tally,
     ) -> anyhow::Result<()> {
         ensure!(has_local_disk(resource), "it is in another cluster");
-        let foreign = resource.disks.iter().filter(|disk| disk.cluster.is_some());
-        tally.notes.extend(
-            foreign.map(|disk| format!("{item} is without {}, which is in another cluster", disk.device)),
-        );
-        // Without the last backup, this one only takes longer.
+        for disk in resource.disks.iter().filter(|disk| disk.cluster.is_some()) {
+            tally.notes.push(format!("{item} is without {}, which is in another cluster", disk.device));
+        }
+
+        // If the last backup cannot be read, this one only takes longer.
         let earlier = match last {
             Some(last) => self.repository.files(last).await.unwrap_or_default(),
             None => Files::default(),
@@ -196,24 +223,32 @@ impl Saver<'_> {
         if item.kind == Kind::Image {
             return self.save_disks(item, resource, IMAGE_SNAPSHOT, &earlier).await;
         }
-        let (rados, prefix) = (&self.cluster.rados, snapshot_prefix(self.repository, &self.run.name));
+
+        let rados = &self.cluster.rados;
+        let prefix = snapshot_prefix(self.repository, &self.run.name);
         let snapshot = format!("{prefix}{}.{:04x}", self.run.at, runtime::System::random_u64() as u16);
-        let places = || local_disks(resource).map(|disk| (disk.pool.as_str(), disk.image.as_str()));
-        let take = with_images(rados, places(), async |images| {
+        let locations = || local_disks(resource).map(|disk| (disk.pool.as_str(), disk.image.as_str()));
+
+        // All disks get their snapshots at one instant. The guest is frozen only for that, not for the copy.
+        let take_snapshots = with_images(rados, locations(), async |images| {
             Ok(rbd::group::snap_together(images, &snapshot).await?)
         });
-        let saved = match self.selection.frozen(resource, tally, take).await {
-            Ok(()) => self.save_disks(item, resource, &snapshot, &earlier).await,
-            failed => failed,
-        };
-        let goes = |name: &str| is_obsolete_snapshot(name, &prefix, &snapshot, saved.is_ok());
-        let mut cleaned = Ok(());
-        for place in places() {
-            cleaned = cleaned.and(
-                with_images(rados, [place], async |images| remove_snapshots(&images[0], goes).await).await,
-            );
+        let mut result = self.selection.frozen(resource, tally, take_snapshots).await;
+        if result.is_ok() {
+            result = self.save_disks(item, resource, &snapshot, &earlier).await;
         }
-        saved.and(cleaned)
+
+        // Each disk is cleaned up, also after a failure. The first error is reported.
+        let is_saved = result.is_ok();
+        let is_obsolete = |name: &str| is_obsolete_snapshot(name, &prefix, &snapshot, is_saved);
+        for location in locations() {
+            let removed = with_images(rados, [location], async |images| {
+                remove_snapshots(&images[0], is_obsolete).await
+            })
+            .await;
+            result = result.and(removed);
+        }
+        result
     }
 }
 
@@ -246,74 +281,105 @@ pub async fn own_backups(
     Ok(all)
 }
 
-/// Also gives the bytes that it read from disks.
+/// Runs a backup schedule once. Also returns the bytes that it read from disks.
 pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyhow::Result<(Tally, u64)> {
     let mut tally = Tally::default();
-    let saves_records =
-        run.schedule().select.iter().any(|s| matches!(s, Selector::Cloud | Selector::Records));
-    let work = async {
-        let lost = repository.lost_packs();
-        if lost > 0 {
-            let advice = "`loligo backup verify` names the older backups that are hurt";
-            tally.notes.push(format!("the store has lost {lost} of its packs: {advice}"));
-        }
 
-        let selection = Selection::of(run, cluster, &mut tally).await?;
-        let before = own_backups(cluster, repository, &run.name).await?;
-        let last: BTreeMap<&Item, &Backup> = before.iter().map(|backup| (&backup.item, backup)).collect();
-        let mut saver = Saver { run, cluster, repository, selection: &selection, read: 0 };
-        // They come first, so that they name the disks that are saved.
-        if saves_records {
-            match saver.save_records().await {
-                Ok(()) => tally.made += 1,
-                Err(e) => tally.fail("records", &e),
-            }
-        }
-        let mut failures = Vec::new();
-        for (item, resource) in &selection.items {
-            if !has_local_disk(resource) && !is_named(&run.schedule().select, item) {
-                tally.notes.push(format!("{item} is left out, since it is in another cluster"));
-                continue;
-            }
-            match saver.save(item, resource, last.get(item).copied(), &mut tally).await {
-                Ok(()) => tally.made += 1,
-                Err(e) => failures.push((item, e)),
-            }
-        }
-        selection.report(failures, &mut tally).await;
-        if tally.made == 0 {
-            return Ok(saver.read);
-        }
-        // `loligo backup create` selects anew each time.
-        if run.name != MANUAL {
-            let disks = selection.items.values().flat_map(|resource| &resource.disks);
-            let spared = disks.map(|disk| (disk.pool.as_str(), disk.image.as_str())).collect();
-            for backup in
-                before.iter().filter(|backup| Some(backup.time()) == before.last().map(Backup::time))
-            {
-                if let Err(e) = release(&cluster.rados, repository, backup, &spared).await {
-                    tracing::warn!("{} may keep a snapshot: {e:#}", backup.item);
-                }
-            }
-        }
-        let is_selected = |item: &Item| {
-            selection.items.contains_key(item)
-                || selection.unsettled.contains(item)
-                || saves_records && item.kind == Kind::Records
-        };
-        for backup in expired(run, &own_backups(cluster, repository, &run.name).await?, is_selected)? {
-            repository.forget(backup.id).await?;
-            tally.removed += 1;
-        }
-        Ok(saver.read)
-    };
-    let read = repository.locked(false, work).await?;
+    // The shared lock keeps pruning out. That would delete the packs of a backup that is not committed yet.
+    let bytes_read = repository.locked(false, save_and_expire(run, cluster, repository, &mut tally)).await?;
+
+    // Pruning needs the exclusive lock, so it comes after ours is released.
     if tally.removed > 0 {
         match repository.prune_unless_busy().await {
             Ok(Some(_)) => {}
             Ok(None) => tally.notes.push("the store was busy, and is pruned by a later run".into()),
-            Err(e) => tally.fail("pruning", &e),
+            Err(error) => tally.fail("pruning", &error),
         }
     }
-    Ok((tally, read))
+    Ok((tally, bytes_read))
+}
+
+/// The part of a run that needs the repository's lock. Returns the bytes that it read from disks.
+async fn save_and_expire(
+    run: &Run,
+    cluster: &Cluster,
+    repository: &Repository,
+    tally: &mut Tally,
+) -> anyhow::Result<u64> {
+    let lost = repository.lost_packs();
+    if lost > 0 {
+        let advice = "`loligo backup verify` names the older backups that are hurt";
+        tally.notes.push(format!("the store has lost {lost} of its packs: {advice}"));
+    }
+
+    let selectors = &run.schedule().select;
+    let selection = Selection::of(run, cluster, tally).await?;
+    let earlier = own_backups(cluster, repository, &run.name).await?;
+    // The list has the oldest first, so each item's newest backup stays in the map.
+    let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
+    let mut saver = Saver { run, cluster, repository, selection: &selection, read: 0 };
+
+    // The records come first, so that they name the disks that are saved.
+    let saves_records =
+        selectors.iter().any(|selector| matches!(selector, Selector::Cloud | Selector::Records));
+    if saves_records {
+        match saver.save_records().await {
+            Ok(()) => tally.made += 1,
+            Err(error) => tally.fail("records", &error),
+        }
+    }
+
+    // One item's failure holds no other up.
+    let mut failures = Vec::new();
+    for (item, resource) in &selection.items {
+        if !has_local_disk(resource) && !is_named(selectors, item) {
+            tally.notes.push(format!("{item} is left out, since it is in another cluster"));
+            continue;
+        }
+        match saver.save(item, resource, newest.get(item).copied(), tally).await {
+            Ok(()) => tally.made += 1,
+            Err(error) => failures.push((item, error)),
+        }
+    }
+    selection.report(failures, tally).await;
+
+    // A run that has saved nothing deletes nothing.
+    if tally.made == 0 {
+        return Ok(saver.read);
+    }
+
+    // `loligo backup create` selects anew each time, so what it leaves out now may come again.
+    if run.name != MANUAL {
+        release_deselected(cluster, repository, &selection, &earlier).await;
+    }
+
+    let is_selected = |item: &Item| {
+        selection.items.contains_key(item)
+            || selection.unsettled.contains(item)
+            || (saves_records && item.kind == Kind::Records)
+    };
+    let backups = own_backups(cluster, repository, &run.name).await?;
+    for backup in expired(run, &backups, is_selected)? {
+        repository.forget(backup.id).await?;
+        tally.removed += 1;
+    }
+    Ok(saver.read)
+}
+
+/// Removes the snapshots of the disks that the previous run saved, and that are no longer selected.
+async fn release_deselected(
+    cluster: &Cluster,
+    repository: &Repository,
+    selection: &Selection,
+    earlier: &[Backup],
+) {
+    let disks = selection.items.values().flat_map(|resource| &resource.disks);
+    let selected = disks.map(|disk| (disk.pool.as_str(), disk.image.as_str())).collect();
+
+    let previous_run = earlier.last().map(Backup::time);
+    for backup in earlier.iter().filter(|backup| Some(backup.time()) == previous_run) {
+        if let Err(error) = release(&cluster.rados, repository, backup, &selected).await {
+            tracing::warn!("{} may keep a snapshot: {error:#}", backup.item);
+        }
+    }
 }
