@@ -32,6 +32,7 @@ macro_rules! planted {
 
 pub mod absent;
 mod acks;
+mod activation;
 pub mod api;
 mod backend;
 mod backfill_fallback;

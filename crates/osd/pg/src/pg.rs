@@ -557,30 +557,36 @@ impl Pg {
     /// Closes the interval that lasted until before `map` and begins the next. `self.map` is still the old
     /// map.
     fn new_interval(&mut self, map: &dyn ClusterMap, placement: Placement, last_epoch: Epoch, gap: bool) {
-        let h = &mut self.info.history;
+        let history = &mut self.info.history;
         let mut closed = close_interval(
-            h.same_interval_since,
+            history.same_interval_since,
             &self.placement,
             self.map.as_ref(),
             map.epoch(),
-            self.pool.as_ref().map_or(1, |p| p.min_size),
-            h.last_epoch_clean,
+            self.pool.as_ref().map_or(1, |pool| pool.min_size),
+            history.last_epoch_clean,
         );
-        if gap && !closed.acting.is_empty() && last_epoch.0 + 1 < map.epoch().0 {
+
+        // Anything may have happened in maps that we never saw.
+        let has_skipped_maps = gap && last_epoch.0 + 1 < map.epoch().0;
+        if has_skipped_maps && !closed.acting.is_empty() {
             closed.maybe_went_rw = true;
         }
         if closed.first.0 > 0 && closed.last >= closed.first {
             self.past.push(closed);
         }
+
         if self.placement.up != placement.up || self.placement.up_primary != placement.up_primary {
-            h.same_up_since = map.epoch();
+            history.same_up_since = map.epoch();
         }
         if self.placement.acting_primary != placement.acting_primary {
-            h.same_primary_since = map.epoch();
+            history.same_primary_since = map.epoch();
         }
-        h.same_interval_since = map.epoch();
+        history.same_interval_since = map.epoch();
         self.placement = placement;
         self.past_dirty = true;
+
+        // More maps may follow at once. Peering starts only at the newest, with `ActMap`.
         self.reset_due = true;
     }
 
@@ -610,15 +616,17 @@ impl Pg {
         }
     }
 
-    /// Everything of the old interval is void: begins the new one in its role.
+    /// Drops all work of the old interval, and begins the new one as its primary or as a stray.
     fn start_interval(&mut self, ctx: &mut PgCtx<'_>) {
-        let was = std::mem::take(&mut self.primary);
+        let old_primary_state = std::mem::take(&mut self.primary);
         self.drop_reservations(ctx);
         self.jobs.removal = None;
         self.jobs.aside.clear();
         self.release_stalled();
         self.waiting_for_active.extend(self.member_reads.drain(..).map(|(op, _)| op));
         self.engine.forget_watches();
+
+        // Nobody will send the rest of objects that have arrived in part.
         let mut txn = Transaction::new();
         for (oid, _) in std::mem::take(&mut self.incoming) {
             txn.push(TxnOp::Remove { coll: self.coll, oid: persist::temp_object(self.pgid, &oid) });
@@ -626,17 +634,24 @@ impl Pg {
         for oid in std::mem::take(&mut self.leftovers) {
             txn.push(TxnOp::Remove { coll: self.coll, oid });
         }
+
         self.stable_to = EVersion::ZERO;
         self.snap_index = Default::default();
-        self.waiting_for_active = was.into_waiting(std::mem::take(&mut self.waiting_for_active));
+
+        // Unanswered ops run again after peering. If a write has survived in the log, that answers it.
+        let waiting = std::mem::take(&mut self.waiting_for_active);
+        self.waiting_for_active = old_primary_state.into_waiting(waiting);
         if !self.is_primary() {
             for op in std::mem::take(&mut self.waiting_for_active) {
                 self.op_at_member(ctx, &op);
             }
         }
+
         self.queue(ctx, txn, MetaDelta::default(), Vec::new());
+
+        // In either role, peering waits until our log is durable. The primary goes on in `committed`.
         if self.is_primary() {
-            self.state = PgState::Flushing; // until the queue is durable: see committed()
+            self.state = PgState::Flushing;
             if planted!(self.cfg, NoFlush) {
                 self.begin_get_info(ctx);
             }
@@ -649,8 +664,11 @@ impl Pg {
         }
     }
     pub(crate) fn notify(&self) -> PgMsg {
-        let (info, past_intervals) = (self.info.clone(), self.past.clone());
-        PgMsg::Notify(Notify { info, past_intervals, ..Notify::default() })
+        PgMsg::Notify(Notify {
+            info: self.info.clone(),
+            past_intervals: self.past.clone(),
+            ..Notify::default()
+        })
     }
 
     // ---- messages ---------------------------------------------------------------------------------------

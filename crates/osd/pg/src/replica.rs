@@ -17,15 +17,18 @@ use types::{EVersion, Epoch, HObject};
 const INFO_EVERY: u64 = 256;
 
 impl Pg {
-    pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: Member, q: QueryInfo) {
-        self.info.history.merge(&q.history);
+    /// The answer waits for our queued transactions, since the primary must not count on what a crash undoes.
+    pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: Member, query: QueryInfo) {
+        self.info.history.merge(&query.history);
+
         let notify = self.notify();
         self.after_commit(ctx, OnCommit::Send(from, Box::new(notify)));
     }
 
-    pub(crate) fn on_query_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, q: QueryLog) {
-        self.info.history.merge(&q.history);
-        let since = if self.log.knows(q.since) { q.since } else { self.log.tail() };
+    pub(crate) fn on_query_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, query: QueryLog) {
+        self.info.history.merge(&query.history);
+
+        let since = if self.log.knows(query.since) { query.since } else { self.log.tail() };
         let reply = LogReply {
             info: self.info.clone(),
             since,
@@ -36,28 +39,33 @@ impl Pg {
         self.after_commit(ctx, OnCommit::Send(from, Box::new(PgMsg::Log(reply))));
     }
 
-    pub(crate) fn on_activate(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: Activate) {
-        self.learn_older(ctx, &a.rests);
-        let (old_log, old_missing) = (self.log.clone(), self.missing.clone());
+    /// Takes over the authoritative log, and acknowledges that when it is durable.
+    pub(crate) fn on_activate(&mut self, ctx: &mut PgCtx<'_>, from: Member, activate: Activate) {
+        let Activate {
+            info: primary_info,
+            since,
+            entries,
+            dups,
+            past_intervals,
+            reset,
+            last_backfill,
+            rests,
+        } = activate;
+        self.learn_older(ctx, &rests);
+
+        // Only the differences from these are stored.
+        let old_log = self.log.clone();
+        let old_missing = self.missing.clone();
+
         let mut txn = Transaction::new();
-        let mut met = false;
-        if !a.reset {
-            let last_backfill = a.last_backfill.clone();
-            if let Some(m) =
-                merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, a.since, &a.entries)
-            {
-                if ctx.level() >= StorageLevel::V4 && !self.has_space_for_missing(ctx, &old_missing) {
-                    self.log = old_log;
-                    self.missing = old_missing;
-                    return self.refuse_activation(ctx, from, a.info.last_epoch_started);
-                }
-                met = true;
-                for oid in &m.remove {
-                    self.remove_object(ctx, oid, &mut txn);
-                }
-                self.info.last_backfill = last_backfill;
-                self.info.last_complete = self.info.last_complete.min(m.common);
-            } else {
+        if reset {
+            // Backfill will compare, replace or remove the objects that are here.
+            self.log = PgLog::from_parts(since, entries, dups);
+            self.missing = Missing::default();
+            self.info.last_backfill = HObject::MIN;
+        } else {
+            let merged = merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, since, &entries);
+            let Some(merged) = merged else {
                 // The primary worked from what we told it in this interval, so this cannot be. Saying nothing
                 // keeps the PG from serving, which is safe, and visible.
                 ctx.out.push(PgEffect::ClusterLog {
@@ -65,43 +73,55 @@ impl Pg {
                     text: format!("pg {}: activation by osd.{from} does not meet our log", self.pgid),
                 });
                 return;
+            };
+
+            if ctx.level() >= StorageLevel::V4 && !self.has_space_for_missing(ctx, &old_missing) {
+                self.log = old_log;
+                self.missing = old_missing;
+                return self.refuse_activation(ctx, from, primary_info.last_epoch_started);
             }
+
+            for oid in &merged.remove {
+                self.remove_object(ctx, oid, &mut txn);
+            }
+            self.info.last_backfill = last_backfill;
+            self.info.last_complete = self.info.last_complete.min(merged.common);
         }
-        if !met {
-            // Backfill will compare, replace or remove the objects that are here.
-            self.log = PgLog::from_parts(a.since, a.entries, a.dups);
-            self.missing = Missing::default();
-            self.info.last_backfill = HObject::MIN;
-        }
+
         let mut meta = MetaDelta::default();
         self.store_merged_log(ctx, &old_log, self.log.head(), &mut meta);
-        self.undo.discard(self.coll, |version| !met || self.log.get(version).is_none(), &mut txn);
-        let history_first = self.info.history.same_interval_since;
+        self.undo.discard(self.coll, |version| reset || self.log.get(version).is_none(), &mut txn);
+
+        // Facts about the PG come from the primary. Those about this copy stay ours.
+        let our_interval = self.interval();
         self.info = PgInfo {
             pgid: self.pgid,
             last_update: self.log.head(),
             last_complete: self.info.last_complete,
             log_tail: self.log.tail(),
-            last_user_version: a.info.last_user_version,
-            last_epoch_started: a.info.last_epoch_started,
-            last_interval_started: a.info.last_interval_started,
+            last_user_version: primary_info.last_user_version,
+            last_epoch_started: primary_info.last_epoch_started,
+            last_interval_started: primary_info.last_interval_started,
             last_backfill: self.info.last_backfill.clone(),
-            counters: a.info.counters.clone(),
+            counters: primary_info.counters,
             history: self.info.history.clone(),
-            purged_snaps: a.info.purged_snaps.clone(),
-            scrub_stamps: a.info.scrub_stamps.clone(),
+            purged_snaps: primary_info.purged_snaps,
+            scrub_stamps: primary_info.scrub_stamps,
         };
-        self.info.history.merge(&a.info.history);
-        self.info.history.same_interval_since = history_first;
-        assert_eq!(self.info.last_update, a.info.last_update, "activated to the primary's head");
+        self.info.history.merge(&primary_info.history);
+        self.info.history.same_interval_since = our_interval;
+        assert_eq!(self.info.last_update, primary_info.last_update, "activated to the primary's head");
         self.complete_to();
-        if self.past.is_empty() && !a.past_intervals.is_empty() {
-            self.past = a.past_intervals;
+
+        // A new copy needs the past intervals in case it becomes the primary.
+        if self.past.is_empty() && !past_intervals.is_empty() {
+            self.past = past_intervals;
             self.past_dirty = true;
         }
         meta.missing_diff(&old_missing, &self.missing);
+
         self.state = PgState::ReplicaActive;
-        let activated = a.info.last_epoch_started;
+        let activated = primary_info.last_epoch_started;
         let ack = ActivateAck { activated, info: self.info.clone(), ..ActivateAck::default() };
         self.queue(ctx, txn, meta, vec![OnCommit::Send(from, Box::new(PgMsg::ActivateAck(ack)))]);
     }
