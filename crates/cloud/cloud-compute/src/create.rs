@@ -92,10 +92,11 @@ fn need(
     let mut need = Need::of(size);
 
     if let Some(availability_zone) = &request.availability_zone {
-        // Administrators may write `zone:host` or `zone:host:node`. The node is not read.
+        // Administrators may write `zone:host`, `zone:host:node` or `zone::node`.
         let mut parts = availability_zone.split(':');
         let zone = parts.next().unwrap_or_default();
         let host = parts.next();
+        let node = parts.next().filter(|node| !node.is_empty());
 
         if host.is_some() && !ctx.caller().has("admin") {
             let message = "Policy doesn't allow os_compute_api:servers:create:forced_host to be performed.";
@@ -107,7 +108,15 @@ fn need(
             }
             need.zone = Some(zone.to_owned());
         }
-        need.host = host.filter(|host| !host.is_empty()).map(str::to_owned);
+
+        // Each host has one node, of its own name.
+        let host = host.filter(|host| !host.is_empty());
+        if let (Some(host), Some(node)) = (host, node)
+            && host != node
+        {
+            return Err(Fault::bad_request(format!("Compute host {host} has no node {node}.")));
+        }
+        need.host = host.or(node).map(str::to_owned);
     }
 
     for host in request.host.iter().chain(&request.hypervisor_hostname) {

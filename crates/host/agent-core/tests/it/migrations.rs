@@ -94,6 +94,28 @@ fn memory_used(w: &mut World) -> Vec<u64> {
 }
 
 #[test]
+fn the_node_in_an_availability_zone_chooses_the_host() {
+    let (mut w, network) = site(1, 3);
+    let request = |zone: &str| {
+        let disk =
+            json!({"source_type": "blank", "destination_type": "local", "boot_index": 0, "volume_size": 1});
+        json!({"server": {
+            "name": "s", "flavorRef": "small", "networks": [{"uuid": network}], "block_device_mapping_v2": [disk],
+            "availability_zone": zone,
+        }})
+    };
+
+    // The scheduler alone would spread the two.
+    for zone in ["nova::node-1", "nova:node-1:node-1"] {
+        let id = id_of(&w.ok(Post, SERVERS, request(zone)));
+        settle(&mut w, &id, "ACTIVE");
+        assert_eq!(host_of(&mut w, &id), "node-1", "{zone}");
+    }
+
+    assert_eq!(w.call(Post, SERVERS, "compute", "79", &request("nova:node-1:node-2")).status, 400);
+}
+
+#[test]
 fn a_server_moves_live_with_its_port_and_volume_there_and_back() {
     let (mut w, network) = site(1, 3);
     let id = boot(&mut w, &network, "huge");
