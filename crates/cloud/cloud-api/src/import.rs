@@ -100,14 +100,14 @@ request! {
 
 response! {
     /// What became of a request's items.
-    pub struct Outcome {
+    pub struct Outcome: Decode {
         /// So many are new here.
         new: u64,
         findings: Vec<Finding>,
     }
 
     /// What cannot come, or comes with a difference.
-    pub struct Finding {
+    pub struct Finding: Decode {
         id: String,
         severity: Severity,
         /// The cause, and what to do.
@@ -115,7 +115,7 @@ response! {
     }
 
     /// Of `GET /status`.
-    pub struct Status {
+    pub struct Status: Decode {
         /// The counts of records that are not committed, by their kinds.
         records: BTreeMap<String, u64>,
         /// The pools' names: `images`, `disks`, `backups`, and `backend:NAME`.
@@ -123,24 +123,24 @@ response! {
     }
 
     /// Of `GET /pools/{pool}`.
-    pub struct PoolImages {
+    pub struct PoolImages: Decode {
         images: Vec<PoolImage>,
     }
 
     /// Without a query it has only a name.
-    pub struct PoolImage {
+    pub struct PoolImage: Decode {
         name: String,
         bytes: u64,
         snapshots: Vec<String>,
     }
 
     /// Of `POST /units`.
-    pub struct Units {
+    pub struct Units: Decode {
         units: Vec<Unit>,
     }
 
     /// An imported router, load balancer or server.
-    pub struct Unit {
+    pub struct Unit: Decode {
         kind: Kind,
         id: String,
         name: String,
@@ -153,7 +153,7 @@ response! {
     }
 
     /// Of `POST /commit`, which is repeated until nothing is left.
-    pub struct Committed {
+    pub struct Committed: Decode {
         left: u64,
     }
 }

@@ -4,7 +4,7 @@ use crate::{choice, response};
 
 response! {
     /// A URL.
-    pub struct Link {
+    pub struct Link: Decode {
         rel: Relation,
         href: String,
     }

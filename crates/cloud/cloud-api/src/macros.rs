@@ -49,11 +49,12 @@ macro_rules! request {
 }
 
 /// Declares objects in responses. A handler fills all fields; those of other microversions are not written.
+/// `pub struct Name: Decode` lets clients [read](crate::Decode) it, too.
 #[macro_export]
 macro_rules! response {
     ($(
         $(#[$meta:meta])*
-        pub struct $name:ident {
+        pub struct $name:ident $(: $decode:ident)? {
             $($(#[$doc:meta])* $field:ident: $form:ty $(as $wire:literal)? $(where $versions:pat)?,)*
         }
     )*) => {$(
@@ -82,7 +83,63 @@ macro_rules! response {
                 object.into()
             }
         }
+
+        $crate::decoder! { $name $(: $decode)? { $($field: $form $(as $wire)? $(where $versions)?,)* } }
     )*};
+}
+
+/// Declares the fields that clients read of a response whose handler has no type for it.
+#[macro_export]
+macro_rules! view {
+    ($(
+        $(#[$meta:meta])*
+        pub struct $name:ident { $($(#[$doc:meta])* $field:ident: $form:ty $(as $wire:literal)?,)* }
+    )*) => {$(
+        $(#[$meta])*
+        #[allow(missing_docs)]
+        pub struct $name { $($(#[$doc])* pub $field: <$form as $crate::Wire>::Value,)* }
+
+        impl $crate::Wire for $name {
+            type Value = $name;
+            fn schema(minor: $crate::Minor) -> $crate::Json {
+                <$crate::object::Object as $crate::Wire>::schema(minor)
+            }
+        }
+
+        $crate::decoder! { $name: Decode { $($field: $form $(as $wire)?,)* } }
+    )*};
+}
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! decoder {
+    ($name:ident { $($fields:tt)* }) => {};
+    ($name:ident: Decode { $($field:ident: $form:ty $(as $wire:literal)? $(where $versions:pat)?,)* }) => {
+        impl $crate::Decode for $name {
+            fn decode(json: &$crate::Json, minor: $crate::Minor) -> Result<$name, $crate::Invalid> {
+                Ok($name {$(
+                    $field: $crate::decode_field!(
+                        json, minor, $form, $crate::wire_name!($field $($wire)?) $(, $versions)?
+                    ),
+                )*})
+            }
+        }
+    };
+}
+
+/// A field of another microversion gets its default.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! decode_field {
+    ($json:expr, $minor:expr, $form:ty, $name:expr) => {
+        <$form as $crate::Decode>::field($json, $name, $minor)?
+    };
+    ($json:expr, $minor:expr, $form:ty, $name:expr, $versions:pat) => {
+        match $minor {
+            $versions => <$form as $crate::Decode>::field($json, $name, $minor)?,
+            _ => Default::default(),
+        }
+    };
 }
 
 /// Declares enums whose values are words, in requests and responses. The first spelling is the one written.
@@ -90,12 +147,12 @@ macro_rules! response {
 macro_rules! choice {
     ($(
         $(#[$meta:meta])*
-        pub enum $name:ident { $($variant:ident = $word:literal $(| $other:literal)*,)* }
+        pub enum $name:ident { $($(#[$attribute:meta])* $variant:ident = $word:literal $(| $other:literal)*,)* }
     )*) => {$(
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[allow(missing_docs)]
-        pub enum $name { $($variant,)* }
+        pub enum $name { $($(#[$attribute])* $variant,)* }
 
         impl $name {
             const SPELLINGS: &[&str] = &[$($word, $($other,)*)*];
@@ -127,6 +184,12 @@ macro_rules! choice {
         impl $crate::Render for $name {
             fn render(value: $name, _: $crate::Minor) -> $crate::Json {
                 value.as_str().into()
+            }
+        }
+
+        impl $crate::Decode for $name {
+            fn decode(json: &$crate::Json, minor: $crate::Minor) -> Result<$name, $crate::Invalid> {
+                <$name as $crate::Parse>::parse(json, minor)
             }
         }
     )*};

@@ -1,7 +1,8 @@
 //! The forms that span several fields.
 
 use crate::object::Object;
-use crate::{Cause, Count, Flatten, NonNull, Parse, Rest, Switch, Text, Wire, request};
+use crate::{Cause, Count, Decode, Flatten, Lenient, NonNull, Omit, Parse, Render, Rest, Switch, Text, Wire};
+use crate::{request, response, view};
 use serde_json::json;
 
 request! {
@@ -18,6 +19,69 @@ request! {
         name: NonNull<Text<1, 9>>,
         extra: Rest<Object>,
     }
+}
+
+response! {
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct Guest: Decode {
+        name: String as "displayName",
+        note: Option<String>,
+        tags: Vec<String> where 26..,
+        placement: Omit<Flatten<Placement>>,
+        former: Omit<Placement>,
+    }
+
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct Placement: Decode {
+        host: String,
+    }
+}
+
+view! {
+    pub struct Contact {
+        email: Lenient<String>,
+    }
+}
+
+fn plain_guest() -> Guest {
+    Guest { name: "web".into(), note: None, tags: Vec::new(), placement: None, former: None }
+}
+
+#[test]
+fn a_response_is_decoded_as_it_was_rendered() {
+    let placed = Guest {
+        note: Some("new".into()),
+        tags: vec!["a".into()],
+        placement: Some(Placement { host: "one".into() }),
+        former: Some(Placement { host: "two".into() }),
+        ..plain_guest()
+    };
+    for guest in [plain_guest(), placed] {
+        assert_eq!(Guest::decode(&Guest::render(guest.clone(), 26), 26), Ok(guest));
+    }
+}
+
+#[test]
+fn a_response_of_another_release_may_lack_optional_fields_and_have_unknown_ones() {
+    let response = json!({"displayName": "web", "added_later": [1]});
+    assert_eq!(Guest::decode(&response, 25), Ok(plain_guest()));
+}
+
+#[test]
+fn a_required_field_is_never_made_up() {
+    let cause = |json, minor| Guest::decode(&json, minor).unwrap_err().cause;
+    assert_eq!(cause(json!({}), 25), Cause::Missing("displayName".into()));
+    assert_eq!(cause(json!({"displayName": "web"}), 26), Cause::Missing("tags".into()));
+    assert_eq!(cause(json!({"displayName": "web", "former": {}}), 25), Cause::Missing("host".into()));
+    assert_eq!(cause(json!({"displayName": 7}), 25), Cause::Value);
+}
+
+#[test]
+fn a_lenient_field_takes_any_value() {
+    let email = |json| Contact::decode(&json, 0).unwrap().email;
+    assert_eq!(email(json!({"email": "a@b"})), "a@b");
+    assert_eq!(email(json!({"email": {"not": "text"}})), "");
+    assert_eq!(email(json!({})), "");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Values in the bodies of this service.
 
 use crate::object::enum_schema;
-use crate::{Cause, Invalid, Json, Minor, Parse, Render, Wire, choice};
+use crate::{Cause, Decode, Invalid, Json, Minor, Parse, Render, Timestamp, Wire, choice};
 use core::net::IpAddr;
 use hostnet_core::balancer::settings::{
     Algorithm, Comparison, HttpMethod, MonitorType, PersistenceType, Protocol, RuleType,
@@ -37,6 +37,11 @@ macro_rules! words {
         impl Render for $type {
             fn render(value: $type, _: Minor) -> Json {
                 value.word().into()
+            }
+        }
+        impl Decode for $type {
+            fn decode(json: &Json, minor: Minor) -> Result<$type, Invalid> {
+                <$type as Parse>::parse(json, minor)
             }
         }
     )*};
@@ -159,5 +164,10 @@ impl Wire for Time {
 impl Render for Time {
     fn render(value: Utime, _: Minor) -> Json {
         format!("{:.19}", http_core::time::plain(value)).into()
+    }
+}
+impl Decode for Time {
+    fn decode(json: &Json, minor: Minor) -> Result<Utime, Invalid> {
+        Timestamp::parse(json, minor)
     }
 }

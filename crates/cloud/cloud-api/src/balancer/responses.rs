@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 response! {
     /// The fields of every resource.
-    pub struct Standard {
+    pub struct Standard: Decode {
         status: Flatten<Status>,
         description: String,
         project_id: String,
@@ -22,7 +22,7 @@ response! {
     }
 
     /// A resource in the tree of statuses.
-    pub struct Status {
+    pub struct Status: Decode {
         id: String,
         name: String,
         provisioning_status: Provisioning,
@@ -30,10 +30,10 @@ response! {
     }
 
     /// Another resource.
-    pub struct IdOnly { id: String, }
+    pub struct IdOnly: Decode { id: String, }
 
     /// A load balancer.
-    pub struct Balancer {
+    pub struct Balancer: Decode {
         standard: Flatten<Standard>,
         vip_address: String,
         vip_port_id: String,
@@ -53,7 +53,7 @@ response! {
     }
 
     /// A listener.
-    pub struct Listener {
+    pub struct Listener: Decode {
         standard: Flatten<Standard>,
         protocol: Protocol,
         protocol_port: u16,
@@ -78,7 +78,7 @@ response! {
     }
 
     /// A pool.
-    pub struct Pool {
+    pub struct Pool: Decode {
         standard: Flatten<Standard>,
         protocol: Protocol,
         lb_algorithm: Algorithm,
@@ -97,7 +97,7 @@ response! {
     }
 
     /// How a pool keeps clients at their members.
-    pub struct Persistence {
+    pub struct Persistence: Decode {
         kind: PersistenceType as "type",
         cookie_name: Option<String>,
         persistence_timeout: Option<u32>,
@@ -105,7 +105,7 @@ response! {
     }
 
     /// A member.
-    pub struct Member {
+    pub struct Member: Decode {
         standard: Flatten<Standard>,
         address: String,
         protocol_port: u16,
@@ -158,7 +158,7 @@ response! {
     /// The body with a balancer's or a listener's traffic.
     pub struct StatsResponse { stats: Stats, }
     /// Traffic.
-    pub struct Stats {
+    pub struct Stats: Decode {
         active_connections: u64,
         total_connections: u64,
         bytes_in: u64,

@@ -137,7 +137,9 @@ choice! {
     }
 
     /// The protocols of Nova's consoles.
+    #[derive(Default)]
     pub enum ConsoleProtocol {
+        #[default]
         Vnc = "vnc",
         Spice = "spice",
         Rdp = "rdp",
@@ -176,7 +178,7 @@ response! {
     }
 
     /// Of `os-getConsoleOutput`.
-    pub struct ConsoleOutput {
+    pub struct ConsoleOutput: Decode {
         output: String,
     }
 
@@ -191,7 +193,7 @@ response! {
     }
 
     /// An open console.
-    pub struct Console {
+    pub struct Console: Decode {
         protocol: ConsoleProtocol where 6..,
         kind: String as "type",
         url: String,

@@ -2,7 +2,7 @@
 
 use super::fields::Name;
 use crate::{Count, Defaulted, Flag, Flatten, Id, Invalid, Link, Minor, Omit, Parse, Render, Text, Wire};
-use crate::{request, response};
+use crate::{Decode, request, response};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ request! {
 
 response! {
     /// A flavor in short.
-    pub struct FlavorSummary {
+    pub struct FlavorSummary: Decode {
         id: String,
         name: String,
         links: Vec<Link>,
@@ -50,7 +50,7 @@ response! {
     }
 
     /// A flavor.
-    pub struct Flavor {
+    pub struct Flavor: Decode {
         summary: Flatten<FlavorSummary>,
         vcpus: u32,
         ram_mib: u64 as "ram",
@@ -114,5 +114,10 @@ impl Wire for Swap {
 impl Render for Swap {
     fn render(mib: u64, minor: Minor) -> Json {
         if mib == 0 && minor < 75 { "".into() } else { mib.into() }
+    }
+}
+impl Decode for Swap {
+    fn decode(json: &Json, minor: Minor) -> Result<u64, Invalid> {
+        if json == "" { Ok(0) } else { u64::decode(json, minor) }
     }
 }

@@ -4,7 +4,7 @@ use crate::{Flatten, Link, Omit, response};
 
 response! {
     /// Something that was done to a server.
-    pub struct ActionSummary {
+    pub struct ActionSummary: Decode {
         action: String,
         instance_uuid: String,
         request_id: String,

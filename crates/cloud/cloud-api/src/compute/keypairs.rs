@@ -29,7 +29,7 @@ request! {
 
 response! {
     /// The fields that all views have.
-    pub struct KeyPairSummary {
+    pub struct KeyPairSummary: Decode {
         name: String,
         public_key: String,
         fingerprint: String,
@@ -64,7 +64,7 @@ response! {
     }
 
     /// A new key pair. A private key is told only here.
-    pub struct CreatedKeyPair {
+    pub struct CreatedKeyPair: Decode {
         summary: Flatten<KeyPairSummary>,
         user_id: String,
         private_key: Omit<String>,

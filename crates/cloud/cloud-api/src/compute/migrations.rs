@@ -57,7 +57,7 @@ impl Parse for Null {
 
 response! {
     /// The fields that both views of a migration have.
-    pub struct MigrationSummary {
+    pub struct MigrationSummary: Decode {
         id: u64,
         uuid: String where 59..,
         status: String,
@@ -74,7 +74,7 @@ response! {
     }
 
     /// A migration of any kind, in the cloud's history.
-    pub struct Migration {
+    pub struct Migration: Decode {
         summary: Flatten<MigrationSummary>,
         instance_uuid: String,
         /// Nova's own number of a flavor. Flavors have none here.

@@ -12,6 +12,7 @@ pub mod operator;
 pub mod proxies;
 pub mod servers;
 pub mod service;
+pub mod views;
 
 #[cfg(test)]
 mod tests;

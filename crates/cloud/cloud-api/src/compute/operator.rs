@@ -48,12 +48,12 @@ request! {
 
 response! {
     /// Of `POST /hosts/{host}/drain`.
-    pub struct Drain {
+    pub struct Drain: Decode {
         servers: Vec<DrainedServer>,
     }
 
     /// A server that was on the host.
-    pub struct DrainedServer {
+    pub struct DrainedServer: Decode {
         id: String,
         name: String,
         /// Why it stays. Null if it moves, or is busy.
@@ -61,12 +61,12 @@ response! {
     }
 
     /// Of `GET /servers/{server_id}/usage`.
-    pub struct Usage {
+    pub struct Usage: Decode {
         usage: Vec<UsagePoint>,
     }
 
     /// Means until the next one. The last four are bytes a second.
-    pub struct UsagePoint {
+    pub struct UsagePoint: Decode {
         /// In seconds since 1970.
         time: u64,
         cpu_percent: u64,
@@ -79,7 +79,7 @@ response! {
     }
 
     /// Of `GET /operator/health`.
-    pub struct Health {
+    pub struct Health: Decode {
         checks: Vec<HealthCheck>,
         /// `HOST:PORT` of the shared address, and of each node of several.
         nodes: Vec<String>,
@@ -88,14 +88,14 @@ response! {
     }
 
     /// One thing that is wrong.
-    pub struct HealthCheck {
+    pub struct HealthCheck: Decode {
         code: String,
         /// Its first word names the node, host or backend.
         message: String,
     }
 
     /// Of `GET /operator/disks`: where the cloud's records say that its data is.
-    pub struct Inventory {
+    pub struct Inventory: Decode {
         servers: Vec<InventoryItem>,
         volumes: Vec<InventoryItem>,
         images: Vec<InventoryItem>,
@@ -104,7 +104,8 @@ response! {
     }
 
     /// A server, a volume or an image.
-    pub struct InventoryItem {
+    #[derive(Clone, Debug, Default)]
+    pub struct InventoryItem: Decode {
         id: String,
         name: String,
         project: String,
@@ -118,7 +119,8 @@ response! {
     }
 
     /// An RBD image.
-    pub struct InventoryDisk {
+    #[derive(Clone, Debug, Default)]
+    pub struct InventoryDisk: Decode {
         /// A server's device, or `disk`.
         device: String,
         volume: Option<String>,
@@ -136,7 +138,7 @@ response! {
     }
 
     /// A restore of disks from one of the steward's stores.
-    pub struct Restore {
+    pub struct Restore: Decode {
         id: String,
         name: String,
         /// `filling`, `swapping`, `done` or `failed`.
@@ -149,7 +151,7 @@ response! {
     }
 
     /// A disk that is restored.
-    pub struct RestoreDisk {
+    pub struct RestoreDisk: Decode {
         pool: String,
         image: String,
         /// The name of the image that the client makes and fills, in the same pool.
@@ -157,7 +159,7 @@ response! {
     }
 
     /// Of `POST /operator/servers/{server_id}/freeze` and `thaw`.
-    pub struct Frozen {
+    pub struct Frozen: Decode {
         file_systems: u64,
     }
 }

@@ -1,7 +1,7 @@
 //! A server as clients see and update it, with its addresses, metadata and tags.
 
 use super::fields::{AccessIp, Description, DiskConfig, Hostname, Metadata, Name, Tags};
-use crate::{Flatten, Minor, Nullable, Omit, Render, Wire, choice, request, response};
+use crate::{Decode, Flatten, Invalid, Minor, Nullable, Omit, Render, Wire, choice, request, response};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ response! {
     }
 
     /// A server in full.
-    pub struct Server {
+    pub struct Server: Decode {
         id: String,
         name: String,
         status: ServerStatus,
@@ -95,7 +95,7 @@ response! {
     }
 
     /// The fields that Nova's extensions once added.
-    pub struct ServerDetails {
+    pub struct ServerDetails: Decode {
         zone: String as "OS-EXT-AZ:availability_zone",
         /// `True`, or empty.
         config_drive: String,
@@ -116,7 +116,7 @@ response! {
     }
 
     /// The fields that only administrators see.
-    pub struct AdminDetails {
+    pub struct AdminDetails: Decode {
         host: Option<String> as "OS-EXT-SRV-ATTR:host",
         instance_name: String as "OS-EXT-SRV-ATTR:instance_name",
         hypervisor_hostname: Option<String> as "OS-EXT-SRV-ATTR:hypervisor_hostname",
@@ -132,7 +132,8 @@ response! {
     }
 
     /// A server's flavor, as it was when the server got it.
-    pub struct ServerFlavor {
+    #[derive(Default)]
+    pub struct ServerFlavor: Decode {
         vcpus: u64,
         ram_mib: u64 as "ram",
         disk_gib: u64 as "disk",
@@ -143,7 +144,7 @@ response! {
     }
 
     /// Why a server is in error.
-    pub struct ServerFault {
+    pub struct ServerFault: Decode {
         code: u64,
         created: String,
         message: String,
@@ -151,18 +152,18 @@ response! {
     }
 
     /// A volume of a server.
-    pub struct AttachedVolume {
+    pub struct AttachedVolume: Decode {
         id: String,
         delete_on_termination: bool where 3..,
     }
 
     /// A security group of a server.
-    pub struct SecurityGroup {
+    pub struct SecurityGroup: Decode {
         name: String,
     }
 
     /// An IP address. The short form lacks its type and MAC address.
-    pub struct Address {
+    pub struct Address: Decode {
         version: u64,
         addr: String,
         kind: Omit<AddressType> as "OS-EXT-IPS:type",
@@ -170,7 +171,8 @@ response! {
     }
 
     /// Another resource.
-    pub struct Reference {
+    #[derive(Default)]
+    pub struct Reference: Decode {
         id: String,
         links: Vec<Link>,
     }
@@ -222,7 +224,9 @@ choice! {
     }
 
     /// The state of a server's host.
+    #[derive(Default)]
     pub enum HostStatus {
+        #[default]
         NoHost = "",
         Up = "UP",
         Down = "DOWN",
@@ -248,5 +252,10 @@ impl Wire for ServerImage {
 impl Render for ServerImage {
     fn render(image: Option<Reference>, minor: Minor) -> Json {
         image.map_or_else(|| "".into(), |image| Reference::render(image, minor))
+    }
+}
+impl Decode for ServerImage {
+    fn decode(json: &Json, minor: Minor) -> Result<Option<Reference>, Invalid> {
+        if json == "" { Ok(None) } else { Reference::decode(json, minor).map(Some) }
     }
 }

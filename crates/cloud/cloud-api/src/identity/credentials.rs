@@ -65,7 +65,7 @@ response! {
         links: ListLinks,
     }
     /// A pair of EC2 keys.
-    pub struct Ec2Key {
+    pub struct Ec2Key: Decode {
         user_id: String,
         tenant_id: String,
         access: String,

@@ -27,11 +27,11 @@ request! {
 
 response! {
     /// The server for single sign-on.
-    pub struct SignOnProvider {
+    pub struct SignOnProvider: Decode {
         name: String,
     }
     /// Where the browser goes to log in.
-    pub struct SignOnRequest {
+    pub struct SignOnRequest: Decode {
         url: String,
     }
     /// A token without a scope. Its text is in `X-Subject-Token`.

@@ -4,10 +4,11 @@ pub mod credentials;
 pub mod limits;
 pub mod logins;
 pub mod trusts;
+pub mod views;
 
 crate::response! {
     /// The `links` of one thing.
-    pub struct SelfLink {
+    pub struct SelfLink: Decode {
         url: String as "self",
     }
     /// The `links` of a list.

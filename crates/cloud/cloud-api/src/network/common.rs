@@ -1,7 +1,8 @@
 //! The forms and fields that several resources have.
 
 use crate::{
-    Between, Invalid, Json, List, Minor, Parse, Render, SecondsTimestamp, Text, Wire, request, response,
+    Between, Decode, Invalid, Json, List, Minor, Parse, Render, SecondsTimestamp, Text, Wire, request,
+    response,
 };
 use core::net::IpAddr;
 use serde_json::json;
@@ -30,6 +31,11 @@ impl Parse for Address {
 impl Render for Address {
     fn render(address: IpAddr, _: Minor) -> Json {
         address.to_string().into()
+    }
+}
+impl Decode for Address {
+    fn decode(json: &Json, minor: Minor) -> Result<IpAddr, Invalid> {
+        Address::parse(json, minor)
     }
 }
 
@@ -62,7 +68,7 @@ request! {
 
 response! {
     /// Neutron's standard attributes, and the owner under both names.
-    pub struct Standard {
+    pub struct Standard: Decode {
         description: String,
         tags: Vec<String>,
         created_at: SecondsTimestamp,
@@ -73,7 +79,7 @@ response! {
     }
 
     /// A route.
-    pub struct Route {
+    pub struct Route: Decode {
         destination: String,
         nexthop: Address,
     }

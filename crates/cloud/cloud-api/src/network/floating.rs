@@ -29,7 +29,7 @@ request! {
 
 response! {
     /// A floating IP.
-    pub struct FloatingIp {
+    pub struct FloatingIp: Decode {
         id: String,
         floating_ip_address: Address,
         floating_network_id: String,
@@ -46,7 +46,7 @@ response! {
     }
 
     /// The port that it leads to.
-    pub struct PortDetails {
+    pub struct PortDetails: Decode {
         name: String,
         network_id: String,
         mac_address: String,

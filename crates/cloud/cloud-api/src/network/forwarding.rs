@@ -31,7 +31,7 @@ request! {
 
 response! {
     /// A forwarded port.
-    pub struct PortForwarding {
+    pub struct PortForwarding: Decode {
         id: String,
         protocol: Protocol,
         external_port: u16,

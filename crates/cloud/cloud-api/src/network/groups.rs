@@ -51,7 +51,7 @@ request! {
 
 response! {
     /// A security group.
-    pub struct Group {
+    pub struct Group: Decode {
         id: String,
         name: String,
         stateful: bool,
@@ -61,7 +61,7 @@ response! {
     }
 
     /// A rule. Only within its group it has `tags`.
-    pub struct Rule {
+    pub struct Rule: Decode {
         id: String,
         security_group_id: String,
         selector: Flatten<Selector>,
@@ -83,7 +83,7 @@ response! {
     }
 
     /// The packets that a rule allows.
-    pub struct Selector {
+    pub struct Selector: Decode {
         ethertype: String,
         direction: Direction,
         protocol: Option<String>,

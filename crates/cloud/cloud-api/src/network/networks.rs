@@ -52,7 +52,7 @@ request! {
 
 response! {
     /// A network.
-    pub struct Network {
+    pub struct Network: Decode {
         id: String,
         name: String,
         admin_state_up: bool,
@@ -74,7 +74,7 @@ response! {
     }
 
     /// What administrators see of a network's wire.
-    pub struct Provider {
+    pub struct Provider: Decode {
         network_type: String as "provider:network_type",
         physical_network: Option<String> as "provider:physical_network",
         segmentation_id: Option<u32> as "provider:segmentation_id",

@@ -70,7 +70,7 @@ request! {
 
 response! {
     /// A port.
-    pub struct Port {
+    pub struct Port: Decode {
         id: String,
         name: String,
         network_id: String,
@@ -99,7 +99,7 @@ response! {
     }
 
     /// What administrators see of a port's host.
-    pub struct PortBinding {
+    pub struct PortBinding: Decode {
         profile: Object as "binding:profile",
         host_id: String as "binding:host_id",
         vif_type: String as "binding:vif_type",
@@ -108,33 +108,33 @@ response! {
 
     /// How a port is plugged in.
     #[derive(Default)]
-    pub struct VifDetails {
+    pub struct VifDetails: Decode {
         connectivity: Omit<String>,
         port_filter: Omit<bool>,
         status_reason: Omit<String>,
     }
 
     /// An address of a port.
-    pub struct FixedIp {
+    pub struct FixedIp: Decode {
         subnet_id: String,
         ip_address: Address,
     }
 
     /// More that a port may send as.
-    pub struct AddressPair {
+    pub struct AddressPair: Decode {
         mac_address: String,
         ip_address: String,
     }
 
     /// An extra DHCP option.
-    pub struct DhcpOption {
+    pub struct DhcpOption: Decode {
         opt_name: String,
         opt_value: String,
         ip_version: u8,
     }
 
     /// A name that the network's resolver answers.
-    pub struct DnsAssignment {
+    pub struct DnsAssignment: Decode {
         ip_address: Address,
         hostname: String,
         fqdn: String,

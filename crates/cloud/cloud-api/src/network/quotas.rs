@@ -34,7 +34,7 @@ response! {
     }
 
     /// The use of one resource.
-    pub struct Usage {
+    pub struct Usage: Decode {
         limit: i64,
         used: i64,
         reserved: i64,

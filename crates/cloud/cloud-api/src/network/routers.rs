@@ -69,7 +69,7 @@ request! {
 
 response! {
     /// A router.
-    pub struct Router {
+    pub struct Router: Decode {
         id: String,
         name: String,
         admin_state_up: bool,
@@ -86,7 +86,7 @@ response! {
     }
 
     /// A router's port in an external network.
-    pub struct Gateway {
+    pub struct Gateway: Decode {
         network_id: String,
         external_fixed_ips: Vec<FixedIp>,
         enable_snat: bool,

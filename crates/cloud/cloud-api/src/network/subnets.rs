@@ -50,7 +50,7 @@ request! {
 
 response! {
     /// A subnet.
-    pub struct Subnet {
+    pub struct Subnet: Decode {
         id: String,
         name: String,
         network_id: String,
@@ -69,7 +69,7 @@ response! {
     }
 
     /// Addresses that are given out.
-    pub struct AllocationPool {
+    pub struct AllocationPool: Decode {
         start: Address,
         end: Address,
     }

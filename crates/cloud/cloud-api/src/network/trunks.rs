@@ -58,7 +58,7 @@ response! {
     }
 
     /// A subport. Only a port's `trunk_details` have its MAC address.
-    pub struct Subport {
+    pub struct Subport: Decode {
         port_id: String,
         segmentation_type: SegmentationType,
         segmentation_id: u16,
@@ -71,7 +71,7 @@ response! {
     }
 
     /// The trunk whose parent a port is.
-    pub struct TrunkDetails {
+    pub struct TrunkDetails: Decode {
         trunk_id: String,
         sub_ports: Vec<Subport>,
     }

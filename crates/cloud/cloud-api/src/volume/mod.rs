@@ -3,6 +3,7 @@
 pub mod backups;
 pub mod groups;
 pub mod types;
+pub mod views;
 pub mod volumes;
 
 use crate::{MapOf, Text};
