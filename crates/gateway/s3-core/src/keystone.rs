@@ -2,14 +2,11 @@
 
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
-use crate::request::encode;
 use crate::signature::{Claim, SigningKey, mismatch, sha256};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http_core::Answer;
 use s3_store::{LocalFuture, Store};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -17,7 +14,6 @@ use std::collections::BTreeMap;
 pub const CLOUD_SECRET: &str = "cloud";
 const KEPT_MS: u64 = 30_000;
 const KEPT_MAX: usize = 10_000;
-const TOKENS: &str = "/v3/auth/tokens?nocatalog";
 
 /// The way to a cloud's identity service, and the login of the gateways there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,24 +30,55 @@ pub struct CloudLink {
     pub project: String,
 }
 
-impl CloudLink {
-    /// The request for the gateways' token.
-    pub fn login(&self) -> Value {
-        let identity = json!({"methods": ["password"], "password": {"user": {"id": self.user, "password": self.password}}});
-        json!({"auth": {"identity": identity, "scope": {"project": {"id": self.project}}}})
-    }
+/// A text that a client has signed with an EC2 key.
+pub struct SignedText<'a> {
+    /// The access key.
+    pub access: &'a str,
+    /// In base64.
+    pub text: String,
+    /// As the client has sent it.
+    pub signature: &'a str,
+    /// Of version 4. The text that a form signs does not name it.
+    pub scope: Option<&'a str>,
 }
 
-/// Sends requests to a cloud.
+/// What the cloud says about a key or a token that it knows.
+#[derive(Default)]
+pub struct CloudUser {
+    /// The user's id.
+    pub id: String,
+    /// The id of the project that the key or token is for.
+    pub project: Option<String>,
+    /// That project's name.
+    pub project_name: String,
+    /// The names of the user's roles there.
+    pub roles: Vec<String>,
+    /// In base64. It checks further signatures of the same scope.
+    pub signing_key: Option<String>,
+}
+
+/// Why the cloud has named no user.
+pub enum CloudError {
+    /// It has refused the request, with this status.
+    Refused(u16),
+    /// It cannot be asked, for this reason.
+    Unavailable(String),
+}
+
+/// The outcome of a request to the cloud.
+pub type CloudResult = std::result::Result<CloudUser, CloudError>;
+
+/// Sends requests to a cloud's identity service.
 pub trait Transport {
-    /// Each status is an answer. A null body is none, and makes the request a GET.
-    fn ask<'a>(
+    /// Whose key has made a signature. A wrong signature is refused with 401.
+    fn check_signature<'a>(
         &'a self,
         link: &'a CloudLink,
-        path: &'a str,
-        headers: &'a [(&'a str, &'a str)],
-        body: &'a Value,
-    ) -> LocalFuture<'a, std::io::Result<Answer>>;
+        signed: SignedText<'a>,
+    ) -> LocalFuture<'a, CloudResult>;
+
+    /// Whose a token is.
+    fn validate_token<'a>(&'a self, link: &'a CloudLink, token: &'a str) -> LocalFuture<'a, CloudResult>;
 }
 
 /// Who is behind a key or a token.
@@ -66,24 +93,16 @@ pub struct Member {
 }
 
 impl Member {
-    fn of(token: &Value) -> Result<Member> {
-        let has = |role: &str| {
-            token["roles"].as_array().is_some_and(|roles| roles.iter().any(|has| has["name"] == role))
-        };
+    fn of(user: CloudUser) -> Result<Member> {
+        let has = |role: &str| user.roles.iter().any(|held| held == role);
         let may_write = has("member") || has("admin");
-        let project = token["project"]["id"].as_str().filter(|_| may_write || has("reader"));
-        Ok(Member {
-            project: project
-                .ok_or_else(|| Error::denied("The user is no member or reader of a project."))?
-                .to_owned(),
-            project_name: token["project"]["name"].as_str().unwrap_or_default().to_owned(),
-            user: token["user"]["id"].as_str().unwrap_or_default().to_owned(),
-            may_write,
-            signing_key: token["signing_key"]
-                .as_str()
-                .and_then(|key| STANDARD.decode(key).ok())
-                .map(SigningKey),
-        })
+        let may_read = may_write || has("reader");
+
+        let Some(project) = user.project.filter(|_| may_read) else {
+            return Err(Error::denied("The user is no member or reader of a project."));
+        };
+        let signing_key = user.signing_key.and_then(|key| STANDARD.decode(key).ok()).map(SigningKey);
+        Ok(Member { project, project_name: user.project_name, user: user.id, may_write, signing_key })
     }
 }
 
@@ -98,14 +117,13 @@ fn unavailable(cause: impl std::fmt::Display) -> Error {
 
 pub struct Keystone {
     transport: Box<dyn Transport>,
-    own_token: futures_util::lock::Mutex<String>,
     /// Until when each holds, by a key with its scope or by a token's digest.
     known: RefCell<BTreeMap<String, (u64, Member)>>,
 }
 
 impl Keystone {
     pub fn new(transport: Box<dyn Transport>) -> Keystone {
-        Keystone { transport, own_token: String::new().into(), known: RefCell::default() }
+        Keystone { transport, known: RefCell::default() }
     }
 
     pub async fn link(store: &Store, master: &Vault) -> Result<Option<CloudLink>> {
@@ -142,67 +160,36 @@ impl Keystone {
         self.recall(&sha256(token.as_bytes()), now)
     }
 
-    async fn validate(&self, link: &CloudLink, token: &str) -> Result<Answer> {
-        let headers = [("x-auth-token", token), ("x-subject-token", token)];
-        self.transport.ask(link, TOKENS, &headers, &Value::Null).await.map_err(unavailable)
-    }
-
-    /// The gateway's own token. One that was refused is replaced if it has expired.
-    async fn own_token(&self, link: &CloudLink, refused: Option<&str>) -> Result<String> {
-        let mut token = self.own_token.lock().await;
-        if token.is_empty() || (refused == Some(&token) && self.validate(link, &token).await?.status != 200) {
-            let answer = self.transport.ask(link, TOKENS, &[], &link.login()).await.map_err(unavailable)?;
-            let refusal = || {
-                unavailable(format!(
-                    "{} to the gateway's login: run `loligo s3 join-cloud` again",
-                    answer.status
-                ))
-            };
-            answer.header("x-subject-token").ok_or_else(refusal)?.clone_into(&mut token);
-        }
-        Ok(token.clone())
-    }
-
     pub async fn signer(&self, link: &CloudLink, claim: &Claim, now: u64) -> Result<Member> {
-        let mut token = self.own_token(link, None).await?;
-        let mut path = "/v3/s3tokens?signing_key".to_owned();
-        // The text that a form signs does not name its scope.
-        if let Some(scope) = &claim.scope {
-            path += &format!("&scope={}", encode(scope));
-        }
-
         for text in &claim.texts {
-            let body = json!({"credentials": {"access": claim.access, "token": STANDARD.encode(text), "signature": claim.signature}});
-            let ask = async |token: &str| {
-                self.transport.ask(link, &path, &[("x-auth-token", token)], &body).await.map_err(unavailable)
+            let signed = SignedText {
+                access: &claim.access,
+                text: STANDARD.encode(text),
+                signature: &claim.signature,
+                scope: claim.scope.as_deref(),
             };
-            let mut answer = ask(&token).await?;
-            // The status does not tell a wrong signature from an expired token.
-            if answer.status == 401
-                && let Some(new) = Some(self.own_token(link, Some(&token)).await?).filter(|new| *new != token)
-            {
-                (answer, token) = (ask(&new).await?, new);
-            }
-            match answer.status {
-                200 => {
-                    return Member::of(&answer.value()["token"])
+            match self.transport.check_signature(link, signed).await {
+                Ok(user) => {
+                    return Member::of(user)
                         .inspect(|member| self.keep(Keystone::scoped(claim), member, now));
                 }
-                401 => {}
-                400 | 404 => return Err(unknown_key()),
-                other => return Err(unavailable(other)),
+                Err(CloudError::Refused(401)) => {}
+                Err(CloudError::Refused(400 | 404)) => return Err(unknown_key()),
+                Err(CloudError::Refused(status)) => return Err(unavailable(status)),
+                Err(CloudError::Unavailable(reason)) => return Err(unavailable(reason)),
             }
         }
         Err(mismatch())
     }
 
     pub async fn holder(&self, link: &CloudLink, token: &str, now: u64) -> Result<Member> {
-        let answer = self.validate(link, token).await?;
-        match answer.status {
-            200 => Member::of(&answer.value()["token"])
-                .inspect(|member| self.keep(sha256(token.as_bytes()), member, now)),
-            401 | 403 | 404 => Err(Error::new(Code::Unauthorized, "The token is not valid.")),
-            other => Err(unavailable(other)),
+        match self.transport.validate_token(link, token).await {
+            Ok(user) => Member::of(user).inspect(|member| self.keep(sha256(token.as_bytes()), member, now)),
+            Err(CloudError::Refused(401 | 403 | 404)) => {
+                Err(Error::new(Code::Unauthorized, "The token is not valid."))
+            }
+            Err(CloudError::Refused(status)) => Err(unavailable(status)),
+            Err(CloudError::Unavailable(reason)) => Err(unavailable(reason)),
         }
     }
 }

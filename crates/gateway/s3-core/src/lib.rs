@@ -36,7 +36,7 @@ pub use crypto::Vault;
 pub use download::Download;
 pub use error::{Code, Error, Result};
 pub use gateway::{Gateway, Settings, Shared};
-pub use keystone::{CLOUD_SECRET, CloudLink, Transport};
+pub use keystone::{CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SignedText, Transport};
 pub use operations::{Level, OPERATIONS, Operation};
 pub use request::{Body, Request, encode_path};
 pub use response::Response;

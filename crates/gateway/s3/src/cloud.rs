@@ -1,71 +1,163 @@
 //! The link to a cloud: the gateways' user and endpoints there, and their requests to its identity service.
 
 use crate::session::{CA_SECRET, Session};
-use anyhow::{Context, ensure};
-use cloud_client::{Api, Login};
-use http::Client;
-use http_core::Answer;
-use s3_core::{CLOUD_SECRET, CloudLink, SWIFT_ROOT, Transport};
+use anyhow::ensure;
+use cloud_api::IdOf;
+use cloud_api::identity::credentials::S3Signature;
+use cloud_api::identity::views::{Endpoint, Project, Role, Service, Token, User};
+use cloud_client::{Api, Auth, Error, Login, Named, Query, Resource, connect};
+use s3_core::{
+    CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SWIFT_ROOT, SignedText, Transport,
+};
 use s3_store::LocalFuture;
 use serde_json::{Value, json};
 use std::cell::RefCell;
-use std::io;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
-use tls::client_files::{FINGERPRINT_VARIABLE, variable};
 
 const USER: &str = "loligo-s3";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Keeps its connections while the link stays the same.
+fn auth(link: &CloudLink) -> Auth {
+    Auth::password(Named::Id(&link.user), &link.password).scoped_to(Named::Id(&link.project))
+}
+
+/// Keeps its session with the cloud while the link stays the same.
 #[derive(Default)]
-pub(crate) struct Connections(RefCell<Option<(CloudLink, Client)>>);
+pub(crate) struct Connections(RefCell<Option<(CloudLink, Rc<Api>)>>);
 
 impl Connections {
-    fn client(&self, link: &CloudLink) -> Option<Client> {
-        let mut kept = self.0.borrow_mut();
-        if kept.as_ref().is_none_or(|(of, _)| of != link) {
-            let client = Client::new(&link.url, TIMEOUT)?.keeping_connections();
-            *kept = Some((
-                link.clone(),
-                link.ca.as_ref().map_or(Some(client.clone()), |ca| Some(client.pinned(ca.parse().ok()?)))?,
-            ));
+    fn session(&self, link: &CloudLink) -> Result<Rc<Api>, CloudError> {
+        if let Some((kept_link, api)) = &*self.0.borrow()
+            && kept_link == link
+        {
+            return Ok(api.clone());
         }
-        kept.as_ref().map(|(_, client)| client.clone())
+
+        let address = link.url.split('/').nth(2).unwrap_or_default();
+        let client = connect(address, link.ca.as_deref(), TIMEOUT);
+        let client = client.map_err(|e| CloudError::Unavailable(format!("{e:#}")))?;
+
+        let api = Rc::new(Api::deferred(Rc::new(client.keeping_connections()), auth(link)));
+        self.0.replace(Some((link.clone(), api.clone())));
+        Ok(api)
     }
 }
 
+fn cloud_result(result: Result<Token, Error>) -> CloudResult {
+    let token = result.map_err(|error| match error {
+        Error::Refused { response, .. } => CloudError::Refused(response.status),
+        Error::LoginRefused(status) => CloudError::Unavailable(format!(
+            "{status} to the gateway's login: run `loligo s3 join-cloud` again"
+        )),
+        other => CloudError::Unavailable(format!("{:#}", anyhow::Error::new(other))),
+    })?;
+
+    Ok(CloudUser {
+        id: token.user.id.to_string(),
+        project: token.project.as_ref().map(|project| project.id.to_string()),
+        project_name: token.project.map(|project| project.name).unwrap_or_default(),
+        roles: token.roles.into_iter().map(|role| role.name).collect(),
+        signing_key: token.signing_key,
+    })
+}
+
 impl Transport for Connections {
-    fn ask<'a>(
+    fn check_signature<'a>(
         &'a self,
         link: &'a CloudLink,
-        path: &'a str,
-        headers: &'a [(&'a str, &'a str)],
-        body: &'a Value,
-    ) -> LocalFuture<'a, io::Result<Answer>> {
+        signed: SignedText<'a>,
+    ) -> LocalFuture<'a, CloudResult> {
         Box::pin(async move {
-            let (method, body) =
-                if body.is_null() { ("GET", String::new()) } else { ("POST", body.to_string()) };
-            let headers = [headers, &[("content-type", "application/json")]].concat();
-            self.client(link)
-                .ok_or(io::ErrorKind::InvalidInput)?
-                .ask(method, path, &headers, body.into())
-                .await
+            let api = self.session(link)?;
+            let signature = S3Signature {
+                access: signed.access.to_owned(),
+                token: signed.text,
+                signature: signed.signature.to_owned(),
+            };
+            let result = api.check_s3_signature(&signature, signed.scope).await;
+            cloud_result(result)
+        })
+    }
+
+    fn validate_token<'a>(&'a self, link: &'a CloudLink, token: &'a str) -> LocalFuture<'a, CloudResult> {
+        Box::pin(async move {
+            let holder = self.session(link)?.for_token(token);
+            let result = holder.validate_token().await;
+            cloud_result(result)
         })
     }
 }
 
-/// The id of the first thing that a query finds, after it was given these fields; or that of a new one.
-async fn ensure_one(api: &Api, kind: &str, query: &str, fields: Value) -> anyhow::Result<String> {
-    let path = format!("/identity/v3/{kind}s");
-    let found = api.get(&format!("{path}?{query}")).await?[format!("{kind}s")][0].clone();
-    let has_fields = fields.as_object().into_iter().flatten().all(|(name, value)| found[name] == *value);
-    let stored = match found["id"].as_str() {
-        Some(_) if has_fields => found,
-        Some(id) => api.ask("PATCH", &format!("{path}/{id}"), json!({kind: fields})).await?[kind].take(),
-        None => api.ask("POST", &path, json!({kind: fields})).await?[kind].take(),
+/// The first resource that a query finds, after it was given these fields; or a new one.
+async fn ensure_one<R: Resource>(api: &Api, query: Query<'_>, fields: Value) -> anyhow::Result<IdOf<R>> {
+    let Some((id, found)) = api.list_undecoded::<R>(query).await?.into_iter().next() else {
+        return Ok(api.create::<R>(fields).await?);
     };
-    Ok(stored["id"].as_str().with_context(|| format!("the cloud's {kind} has no id"))?.to_owned())
+
+    let has_fields = fields.as_object().into_iter().flatten().all(|(name, value)| found[name] == *value);
+    if !has_fields {
+        api.update(&id, fields).await?;
+    }
+    Ok(id)
+}
+
+/// Makes the gateways' user, with its role. It keeps the password of the `old` link, if that is its own.
+async fn ensure_user(login: &Login, api: &Api, old: Option<&CloudLink>) -> anyhow::Result<CloudLink> {
+    let fields = json!({"name": "service", "domain_id": "default"});
+    let project =
+        ensure_one::<Project>(api, &[("name", "service"), ("domain_id", "default")], fields).await?;
+    let role = ensure_one::<Role>(api, &[("name", "service")], json!({"name": "service"})).await?;
+    let fields = json!({"name": USER, "domain_id": "default", "enabled": true});
+    let user = ensure_one::<User>(api, &[("name", USER), ("domain_id", "default")], fields).await?;
+    api.grant_role(&project, &user, &role).await?;
+
+    let password = match old.filter(|old| old.user == user.as_str()) {
+        Some(old) => old.password.clone(),
+        None => format!("S3-{:x}-{:x}", runtime::System::random_u64(), runtime::System::random_u64()),
+    };
+    let link = CloudLink {
+        url: format!("http://{}/identity", login.server()?.1),
+        ca: login.ca().map(str::to_owned),
+        user: user.to_string(),
+        password,
+        project: project.to_string(),
+    };
+
+    // Setting a password ends the tokens of the running gateways, so one that works is left alone.
+    match api.for_token("").issue_token(&auth(&link)).await {
+        Err(refusal) if refusal.status() == Some(401) => {
+            let options = json!({
+                "ignore_password_expiry": true,
+                "ignore_change_password_upon_first_use": true,
+                "ignore_lockout_failure_attempts": true,
+            });
+            api.update(&user, json!({"password": link.password, "options": options})).await?;
+        }
+        Ok(_) | Err(Error::Refused { .. }) => {}
+        Err(other) => return Err(other.into()),
+    }
+    Ok(link)
+}
+
+/// Puts S3 and Swift into the catalog. `ca` is the fingerprint of the gateways' CA, or null.
+async fn ensure_endpoints(api: &Api, endpoint: &str, ca: &Value) -> anyhow::Result<()> {
+    let region = api.list::<Endpoint>(&[]).await?.into_iter().next().and_then(|first| first.region_id);
+    let swift = format!("{endpoint}{SWIFT_ROOT}AUTH_$(project_id)s");
+
+    for (kind, name, url) in [("s3", "s3", endpoint), ("object-store", "swift", &swift)] {
+        let fields = json!({"type": kind, "name": name, "ca_sha256": ca});
+        let service = ensure_one::<Service>(api, &[("type", kind)], fields).await?;
+        let service = service.as_str();
+
+        for interface in ["public", "internal"] {
+            let fields =
+                json!({"service_id": service, "interface": interface, "region_id": region, "url": url});
+            ensure_one::<Endpoint>(api, &[("service_id", service), ("interface", interface)], fields).await?;
+        }
+    }
+    Ok(())
 }
 
 impl Session {
@@ -76,51 +168,13 @@ impl Session {
             endpoint.strip_prefix(scheme).is_some_and(|host| !host.is_empty() && !host.contains('/'))
         });
         ensure!(is_url, "the endpoint {endpoint:?} is not https://HOST:PORT");
-        let (login, text) = (Login::read(openrc)?, std::fs::read_to_string(openrc)?);
-        let (api, ca) = (
-            login.open().await?,
-            variable(&text, FINGERPRINT_VARIABLE).filter(|_| login.is_tls()).map(str::to_owned),
-        );
+
+        let login = Login::read(openrc)?;
+        let api = login.open().await?;
         let old: Option<CloudLink> =
             self.secret(CLOUD_SECRET).await?.map(serde_json::from_value).transpose()?;
 
-        let project = ensure_one(
-            &api,
-            "project",
-            "name=service&domain_id=default",
-            json!({"name": "service", "domain_id": "default"}),
-        )
-        .await?;
-        let role = ensure_one(&api, "role", "name=service", json!({"name": "service"})).await?;
-        let (query, mut fields) = (
-            format!("name={USER}&domain_id=default"),
-            json!({"name": USER, "domain_id": "default", "enabled": true}),
-        );
-        let user = ensure_one(&api, "user", &query, fields.clone()).await?;
-        let kept = old.as_ref().filter(|old| old.user == user).map(|old| old.password.clone());
-        let password = kept.clone().unwrap_or_else(|| {
-            format!("S3-{:x}-{:x}", runtime::System::random_u64(), runtime::System::random_u64())
-        });
-        let link =
-            CloudLink { url: format!("http://{}/identity", login.server()?.1), ca, user, password, project };
-        api.ask(
-            "PUT",
-            &format!("/identity/v3/projects/{}/users/{}/roles/{role}", link.project, link.user),
-            json!({}),
-        )
-        .await?;
-        if Connections::default().ask(&link, "/v3/auth/tokens?nocatalog", &[], &link.login()).await?.status
-            == 401
-        {
-            let exempt = [
-                "ignore_password_expiry",
-                "ignore_change_password_upon_first_use",
-                "ignore_lockout_failure_attempts",
-            ];
-            (fields["password"], fields["options"]) =
-                (link.password.as_str().into(), exempt.map(|name| (name, true)).into_iter().collect());
-            ensure_one(&api, "user", &query, fields).await?;
-        }
+        let link = ensure_user(&login, &api, old.as_ref()).await?;
         if old.as_ref() != Some(&link) {
             let sealed = self.master.seal(&self.rados, CLOUD_SECRET, &serde_json::to_string(&link)?);
             self.configure(|config| {
@@ -130,24 +184,7 @@ impl Session {
             .await?;
         }
 
-        let region = api.get("/identity/v3/endpoints").await?["endpoints"][0]["region_id"].clone();
         let own_ca = self.secret(CA_SECRET).await?.unwrap_or_default()["fingerprint"].take();
-        let swift = format!("{endpoint}{SWIFT_ROOT}AUTH_$(project_id)s");
-        for (kind, name, url) in [("s3", "s3", endpoint), ("object-store", "swift", &swift)] {
-            let service = ensure_one(
-                &api,
-                "service",
-                &format!("type={kind}"),
-                json!({"type": kind, "name": name, "ca_sha256": own_ca}),
-            )
-            .await?;
-            for interface in ["public", "internal"] {
-                let fields =
-                    json!({"service_id": service, "interface": interface, "region_id": region, "url": url});
-                ensure_one(&api, "endpoint", &format!("service_id={service}&interface={interface}"), fields)
-                    .await?;
-            }
-        }
-        Ok(())
+        ensure_endpoints(&api, endpoint, &own_ca).await
     }
 }

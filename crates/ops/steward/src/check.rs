@@ -1,13 +1,14 @@
 //! `loligo backup check`: what the cloud's records and its pools disagree on.
 
 use crate::Cluster;
-use crate::cloud::{self, Disk, Inventory, Resource};
+use crate::cloud::{self, Disk, Resource};
 use crate::jobs::backups::with_images;
 use backup::disks::pool;
-use cloud_client::Api;
+use cloud_api::compute::actions::ResetTarget;
+use cloud_api::volume::views::Snapshot;
+use cloud_client::{Api, ServerAction, VolumeAction};
 use rados::Errno;
 use rbd::{Header, LocalImage, Open, directory};
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -114,22 +115,24 @@ async fn compare_size(
     disk: &Disk,
     image_id: &str,
 ) -> anyhow::Result<Option<Finding>> {
-    let record = match cloud::volume(api, &volume.id).await {
+    let record = match cloud::volume(api, &volume.id.as_str().into()).await {
         Ok(record) => record,
         Err(e) => {
-            let inventory = Inventory::fetch(api).await?;
+            let inventory = api.inventory().await?;
             let is_deleted = inventory.volumes.iter().all(|other| other.id != volume.id);
-            return if is_deleted { Ok(None) } else { Err(e) };
+            return if is_deleted { Ok(None) } else { Err(e.into()) };
         }
     };
-    let is_at_rest = record["status"] == "available" || record["status"] == "in-use";
-    let Some(recorded_gib) = record["size"].as_u64().filter(|_| is_at_rest) else { return Ok(None) };
+    let is_at_rest = matches!(record.status.as_str(), "available" | "in-use");
+    if !is_at_rest {
+        return Ok(None);
+    }
 
     let bytes = match Header::load(&pool(&cluster.rados, &disk.pool).await?, image_id, true).await {
         Err(Errno::ENOENT) => return Ok(None),
         header => header?.size,
     };
-    Ok(expected_bytes(bytes, recorded_gib, record["encrypted"] == true).map(|recorded_bytes| Finding::Size {
+    Ok(expected_bytes(bytes, record.size_gib, record.encrypted).map(|recorded_bytes| Finding::Size {
         id: volume.id.clone(),
         pool: disk.pool.clone(),
         image: disk.image.clone(),
@@ -139,7 +142,8 @@ async fn compare_size(
 }
 
 async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
-    let (inventory, mut images) = (Inventory::fetch(api).await?, BTreeMap::new());
+    let inventory = api.inventory().await?;
+    let mut images = BTreeMap::new();
     for name in &inventory.pools {
         images.insert(name, images_in(cluster, name).await?);
     }
@@ -191,20 +195,11 @@ pub async fn findings(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<F
 
 /// No mend destroys data.
 pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Result<()> {
-    let volumes = cloud::volumes(api);
-    let (method, path, body) = match finding {
-        Finding::Server(id, _) => (
-            "POST",
-            format!("/compute/v2.1/servers/{id}/action"),
-            json!({"os-resetState": {"state": "error"}}),
-        ),
-        Finding::Volume(id, _) => (
-            "POST",
-            format!("{volumes}/volumes/{id}/action"),
-            json!({"os-reset_status": {"status": "error"}}),
-        ),
-        Finding::Image(id, _) => ("POST", format!("/image/v2/images/{id}/actions/deactivate"), json!({})),
-        Finding::Snapshot(id, _) => ("DELETE", format!("{volumes}/snapshots/{id}"), json!({})),
+    let call = match finding {
+        Finding::Server(id, _) => api.act_on_server(&id.into(), ServerAction::ResetState(ResetTarget::Error)),
+        Finding::Volume(id, _) => api.act_on_volume(&id.into(), VolumeAction::ResetStatus("error")),
+        Finding::Image(id, _) => api.deactivate_image(&id.into()),
+        Finding::Snapshot(id, _) => api.delete::<Snapshot>(&id.into()),
         Finding::Unrecorded(name, image) => {
             let pool = pool(&cluster.rados, name).await?;
 
@@ -225,5 +220,5 @@ pub async fn mend(cluster: &Cluster, api: &Api, finding: &Finding) -> anyhow::Re
             return with_images(&cluster.rados, [(pool.as_str(), image.as_str())], grow).await;
         }
     };
-    api.ask(method, &path, body).await.map(drop)
+    Ok(call.await?)
 }

@@ -1,6 +1,6 @@
 //! The checks of what lies beside the storage: the cloud, the gateways, and their certificates.
 
-use crate::cloud::{self, items, text};
+use crate::cloud;
 use anyhow::Context;
 use cloud_client::Api;
 use futures_util::future::join_all;
@@ -60,16 +60,15 @@ impl Probes {
             None => cloud::log_in(Some(link)).await?,
         };
         let ask = async {
-            let health = api.get("/compute/operator/health").await?;
+            let health = api.health().await?;
             let own = if link.ca.is_some() {
                 Some(tls::expiry(TcpStream::connect(api.server()).await?).await?)
             } else {
                 None
             };
-            let end = own.into_iter().chain(health["certificate_ends"].as_i64()).min();
-            let checks = items(&health["checks"])
-                .iter()
-                .map(|check| Check::warning(text(&check["code"]), text(&check["message"])));
+            let end = own.into_iter().chain(health.certificate_ends).min();
+            let checks =
+                health.checks.iter().map(|check| Check::warning(check.code.as_str(), check.message.as_str()));
             anyhow::Ok(checks.chain(end.and_then(|end| expiring("cloud", end))).collect())
         };
         let checks = timeout(TIMEOUT, ask).await.context("it does not answer")??;

@@ -2,7 +2,15 @@
 //! have DevStack's names. Each function leaves alone what an earlier run has made.
 
 use anyhow::{Context, ensure};
-use cloud_client::{Api, Login};
+use cloud_api::IdOf;
+use cloud_api::compute::flavors::Flavor;
+use cloud_api::image::views::Image;
+use cloud_api::network::groups::{Group, Rule};
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
+use cloud_api::network::routers::Router;
+use cloud_api::network::subnets::Subnet;
+use cloud_client::{Api, Login, RouterInterface};
 use deploy_core::initial::Resource;
 pub use deploy_core::initial::{FirstNetworks, PUBLIC};
 use deploy_core::{Failure, files};
@@ -14,10 +22,6 @@ use std::path::Path;
 /// An image is uploaded from memory.
 const IMAGE_BYTES_MAX: u64 = 2 << 30;
 
-const NETWORK: &str = "/network/v2.0";
-const FLAVORS_PATH: &str = "/compute/v2.1/flavors";
-const IMAGES: &str = "/image/v2/images";
-
 /// Name, processors, MiB of memory, GiB of disk.
 const FLAVORS: [(&str, u32, u32, u32); 4] = [
     ("m1.tiny", 1, 512, 1),
@@ -26,32 +30,26 @@ const FLAVORS: [(&str, u32, u32, u32); 4] = [
     ("m1.large", 4, 8192, 80),
 ];
 
-fn id(thing: &Value) -> anyhow::Result<String> {
-    thing["id"].as_str().map(str::to_owned).with_context(|| format!("{thing} has no id"))
-}
-
 /// Makes a resource of the network service, unless the project has one of its name, and gives its id. Rules
 /// go by their groups and descriptions.
-async fn have(api: &Api, kind: &str, thing: Value) -> anyhow::Result<String> {
-    let path = format!("{NETWORK}/{}s", kind.replace('_', "-"));
-    let all = api.get(&format!("{path}?project_id={}", api.project)).await?;
+async fn have<R: cloud_client::Resource>(api: &Api, fields: Value) -> anyhow::Result<IdOf<R>> {
     let keys: &[&str] =
-        if thing["name"].is_null() { &["security_group_id", "description"] } else { &["name"] };
-    let is_same = |old: &&Value| keys.iter().all(|key| old[key] == thing[key]);
-    match all[format!("{kind}s")].as_array().into_iter().flatten().find(is_same) {
-        Some(old) => id(old),
-        None => id(&api.ask("POST", &path, json!({kind: thing})).await?[kind]),
+        if fields["name"].is_null() { &["security_group_id", "description"] } else { &["name"] };
+
+    let all = api.list_undecoded::<R>(&[("project_id", api.project.as_str())]).await?;
+    match all.into_iter().find(|(_, old)| keys.iter().all(|key| old[key] == fields[key])) {
+        Some((id, _)) => Ok(id),
+        None => Ok(api.create::<R>(fields).await?),
     }
 }
 
 /// Makes the flavors whose names and ids are free.
 pub async fn flavors(api: &Api) -> anyhow::Result<()> {
-    let all = api.get(&format!("{FLAVORS_PATH}?is_public=None")).await?;
+    let all = api.list::<Flavor>(&[("is_public", "None")]).await?;
     for (id, (name, vcpus, ram, disk)) in (1..).map(|id: u32| id.to_string()).zip(FLAVORS) {
-        if !all["flavors"].as_array().into_iter().flatten().any(|old| old["id"] == id || old["name"] == name)
-        {
+        if !all.iter().any(|old| old.summary.id == id || old.summary.name == name) {
             let flavor = json!({"id": id, "name": name, "vcpus": vcpus, "ram": ram, "disk": disk});
-            api.ask("POST", FLAVORS_PATH, json!({"flavor": flavor})).await?;
+            api.create::<Flavor>(flavor).await?;
         }
     }
     Ok(())
@@ -59,46 +57,47 @@ pub async fn flavors(api: &Api) -> anyhow::Result<()> {
 
 /// Makes the networks `public` and `private`, a router between them, and the security group.
 pub async fn networks(api: &Api, wanted: &FirstNetworks) -> anyhow::Result<()> {
-    let have = async |kind, thing| have(api, kind, thing).await;
     let public = json!({
         "name": PUBLIC, "router:external": true,
         "provider:network_type": "flat", "provider:physical_network": PUBLIC,
     });
-    let public = have("network", public).await?;
+    let public = have::<Network>(api, public).await?;
     let mut subnet = json!({
-        "name": "public-subnet", "network_id": public, "ip_version": 4,
+        "name": "public-subnet", "network_id": public.as_str(), "ip_version": 4,
         "cidr": wanted.gateway.trunc(), "gateway_ip": wanted.gateway.addr(), "enable_dhcp": false,
     });
     if let Some((start, end)) = wanted.floating {
         subnet["allocation_pools"] = json!([{"start": start, "end": end}]);
     }
-    have("subnet", subnet).await?;
-    let private = have("network", json!({"name": "private"})).await?;
+    have::<Subnet>(api, subnet).await?;
+
+    let private = have::<Network>(api, json!({"name": "private"})).await?;
     let subnet = json!({
-        "name": "private-subnet", "network_id": private, "ip_version": 4,
+        "name": "private-subnet", "network_id": private.as_str(), "ip_version": 4,
         "cidr": wanted.private, "dns_nameservers": wanted.dns,
     });
-    let subnet = have("subnet", subnet).await?;
-    let router = json!({"name": "router1", "external_gateway_info": {"network_id": public}});
-    let router = have("router", router).await?;
-    let legs = api.get(&format!("{NETWORK}/ports?device_id={router}&network_id={private}")).await?;
-    if legs["ports"][0].is_null() {
-        let path = format!("{NETWORK}/routers/{router}/add_router_interface");
-        api.ask("PUT", &path, json!({"subnet_id": subnet})).await?;
+    let subnet = have::<Subnet>(api, subnet).await?;
+
+    let router = json!({"name": "router1", "external_gateway_info": {"network_id": public.as_str()}});
+    let router = have::<Router>(api, router).await?;
+    let interfaces = api.list::<Port>(&[("device_id", router.as_str()), ("network_id", private.as_str())]);
+    if interfaces.await?.is_empty() {
+        api.add_router_interface(&router, RouterInterface::Subnet(&subnet)).await?;
     }
+
     security_group(api).await
 }
 
 /// Makes the group `ssh`, which lets ssh and ping in. The group `default` stays closed.
 async fn security_group(api: &Api) -> anyhow::Result<()> {
     let group = json!({"name": "ssh", "description": "Lets ssh and ping in"});
-    let group = have(api, "security_group", group).await?;
+    let group = have::<Group>(api, group).await?;
     for (description, protocol, port) in [("ssh", "tcp", Some(22)), ("ping", "icmp", None)] {
         let rule = json!({
-            "security_group_id": group, "description": description, "direction": "ingress",
+            "security_group_id": group.as_str(), "description": description, "direction": "ingress",
             "protocol": protocol, "port_range_min": port, "port_range_max": port,
         });
-        have(api, "security_group_rule", rule).await?;
+        have::<Rule>(api, rule).await?;
     }
     Ok(())
 }
@@ -110,21 +109,21 @@ pub async fn image(
     file: &str,
     read: impl FnOnce() -> anyhow::Result<Vec<u8>>,
 ) -> anyhow::Result<()> {
-    let all = api.get(&format!("{IMAGES}?name={name}&owner={}", api.project)).await?;
-    let all = all["images"].as_array().map_or(&[][..], Vec::as_slice);
-    let is_unfinished = |old: &Value| ["queued", "saving", "killed"].iter().any(|s| old["status"] == *s);
+    let all = api.list::<Image>(&[("name", name), ("owner", api.project.as_str())]).await?;
+    let is_unfinished = |old: &Image| matches!(old.status.as_str(), "queued" | "saving" | "killed");
     if !all.iter().all(is_unfinished) {
         return Ok(());
     }
-    for old in all {
-        api.ask("DELETE", &format!("{IMAGES}/{}", id(old)?), json!({})).await?;
+    for old in &all {
+        api.delete(&old.id).await?;
     }
+
     let disk = read()?;
     let format = disk_format(file, &disk);
     let image =
         json!({"name": name, "disk_format": format, "container_format": "bare", "visibility": "public"});
-    let path = format!("{IMAGES}/{}/file", id(&api.ask("POST", IMAGES, image).await?)?);
-    api.send("PUT", &path, "application/octet-stream", disk.into()).await.map(drop)
+    let id = api.create::<Image>(image).await?;
+    Ok(api.upload_image(&id, disk.into()).await?)
 }
 
 /// The format to declare; the cloud checks it. Distributions also ship qcow2 as `.img`.

@@ -1,7 +1,7 @@
 //! `loligo tls`: switches a running cloud to TLS, gives it the operator's certificate, or new CAs.
 
 use anyhow::{Context, ensure};
-use cloud_client::{Api, Login};
+use cloud_client::{Api, Login, Method};
 use runtime::say;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -65,11 +65,11 @@ enum Command {
 }
 
 async fn show(api: &Api) -> anyhow::Result<Status> {
-    Ok(serde_json::from_value(api.get(PATH).await?)?)
+    Ok(serde_json::from_value(api.get_untyped(PATH).await?)?)
 }
 
 async fn update(api: &Api, update: Update) -> anyhow::Result<Status> {
-    Ok(serde_json::from_value(api.ask("PUT", PATH, json!(update)).await?)?)
+    Ok(serde_json::from_value(api.send_untyped(Method::Put, PATH, json!(update)).await?)?)
 }
 
 /// Plain HTTP is refused last, over TLS. So a run that is cut off locks nobody out, and can be repeated.
@@ -114,7 +114,7 @@ async fn set_certificate(openrc: &Path, chain: Option<&Path>, key: Option<&Path>
 async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result<Status> {
     let take = async |step: &str| {
         let api = Login::read(openrc)?.open().await?;
-        api.ask("POST", &format!("{PATH}/cas"), json!({"step": step, "force": force})).await?;
+        api.send_untyped(Method::Post, &format!("{PATH}/cas"), json!({"step": step, "force": force})).await?;
         let status = show(&api).await?;
         client_files::secure(openrc, status.ca.as_ref().context("the cloud names no CA")?)?;
         anyhow::Ok(status)

@@ -1,7 +1,7 @@
 //! Makes the cloud's segment ranges equal to `[vlan_ranges]`. Those that somebody made by the API stay.
 
 use anyhow::Context;
-use cloud_client::{Api, Login};
+use cloud_client::{Api, Login, Method};
 use deploy_core::vlans::VlanRanges;
 use deploy_core::{Failure, files};
 use serde_json::{Value, json};
@@ -12,21 +12,21 @@ const RANGES: &str = "/network/v2.0/network_segment_ranges";
 const NAME: &str = "cluster.toml";
 
 async fn replace(api: &Api, wanted: &VlanRanges) -> anyhow::Result<()> {
-    let present = api.get(&format!("{RANGES}?name={NAME}")).await?;
+    let present = api.get_untyped(&format!("{RANGES}?name={NAME}")).await?;
     let present = present["network_segment_ranges"].as_array().context("the list has no ranges")?;
     let is = |old: &Value, (physical, first, last): (&str, u16, u16)| {
         old["physical_network"] == physical && old["minimum"] == first && old["maximum"] == last
     };
     for old in present.iter().filter(|old| !wanted.iter().any(|range| is(old, range))) {
         let id = old["id"].as_str().context("a range has no id")?;
-        api.ask("DELETE", &format!("{RANGES}/{id}"), json!({})).await?;
+        api.send_untyped(Method::Delete, &format!("{RANGES}/{id}"), json!({})).await?;
     }
     for (physical, first, last) in wanted.iter().filter(|range| !present.iter().any(|old| is(old, *range))) {
         let range = json!({
             "name": NAME, "shared": true, "network_type": "vlan", "physical_network": physical,
             "minimum": first, "maximum": last,
         });
-        api.ask("POST", RANGES, json!({"network_segment_range": range})).await?;
+        api.send_untyped(Method::Post, RANGES, json!({"network_segment_range": range})).await?;
     }
     Ok(())
 }

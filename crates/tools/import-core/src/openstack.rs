@@ -189,10 +189,9 @@ pub fn backup_image(backup: &Value) -> String {
 }
 
 /// Says where a backup is, if one of these snapshots of its image is its own.
-pub fn locate_backup(backup: &mut Value, snapshots: &Value) {
+pub fn locate_backup(backup: &mut Value, snapshots: &[String]) {
     let own = format!("backup.{}.snap.", field(backup, "id"));
-    let mut names = snapshots.as_array().into_iter().flatten().filter_map(Value::as_str);
-    if let Some(snapshot) = names.find(|name| name.starts_with(&own)) {
+    if let Some(snapshot) = snapshots.iter().find(|name| name.starts_with(&own)) {
         backup["rbd"] = json!({"image": backup_image(backup), "snapshot": snapshot});
     }
 }

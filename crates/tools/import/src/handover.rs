@@ -1,11 +1,12 @@
 //! After the records: routers and servers begin to run here, go back, or are committed.
 
 use crate::source::{BALANCER, NETWORK, OLD_COMPUTE, Source, each, encoded};
-use crate::target::{Target, findings, items, report};
+use crate::target::{Target, findings, report};
 use anyhow::Context;
-use cloud_api::import::BATCH_MAX;
+use cloud_api::import::{BATCH_MAX, Ids, Kind, Outcome, Selection, Unit};
+use cloud_client::{Api, Call};
+use import_core::Finding;
 use import_core::handover::stranded_servers;
-use import_core::{Finding, field};
 use runtime::say;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -32,66 +33,80 @@ pub struct Units {
     no_wait: bool,
 }
 
-async fn units(target: &Target, selection: Value) -> anyhow::Result<Vec<Value>> {
-    Ok(items(&target.ask("POST", "/units", selection).await?, "units").cloned().collect())
+async fn units(target: &Target, selection: &Selection) -> anyhow::Result<Vec<Unit>> {
+    Ok(target.call(target.api.import_units(selection)).await?.units)
 }
 
 impl Units {
-    fn body(&self) -> Value {
-        json!({"routers": self.router, "servers": self.server})
+    fn body(&self) -> Selection {
+        Selection { routers: self.router.clone(), servers: self.server.clone() }
     }
 
-    async fn find(&self, target: &Target) -> anyhow::Result<Vec<Value>> {
-        units(target, self.body()).await
+    async fn find(&self, target: &Target) -> anyhow::Result<Vec<Unit>> {
+        units(target, &self.body()).await
     }
 }
 
-fn line(unit: &Value) -> String {
-    let state = match (unit["is_waiting"] == true, unit["is_busy"] == true) {
+/// A unit in the form of the source's records, which findings are about.
+fn record(unit: &Unit) -> Value {
+    json!({"kind": unit.kind.as_str(), "id": unit.id, "name": unit.name})
+}
+
+fn records(units: &[Unit]) -> Vec<Value> {
+    units.iter().map(record).collect()
+}
+
+fn line(unit: &Unit) -> String {
+    let state = match (unit.is_waiting, unit.is_busy) {
         (true, false) => "waiting",
         (true, true) => "stopping",
         (false, true) => "starting",
         (false, false) => "here",
     };
-    let [kind, id, name, reason] = ["kind", "id", "name", "reason"].map(|key| field(unit, key));
+    let Unit { id, name, .. } = unit;
+    let kind = unit.kind.as_str();
+    let reason = unit.reason.as_deref().unwrap_or_default();
     format!("{kind:<14}{id}  {state:<9} {name}  {reason}").trim_end().replace(char::is_control, "?")
 }
 
-fn print(units: &[Value]) -> anyhow::Result<()> {
+fn print(units: &[Unit]) -> anyhow::Result<()> {
     Ok(units.iter().try_for_each(|unit| say::line(&line(unit)))?)
 }
 
 /// `loligo import status`.
 pub async fn status(target: &Target) -> anyhow::Result<()> {
-    print(&units(target, json!({})).await?)?;
-    let status = target.ask("GET", "/status", Value::Null).await?;
-    let count: u64 = status["records"]
-        .as_object()
-        .into_iter()
-        .flat_map(|all| all.values())
-        .filter_map(Value::as_u64)
-        .sum();
+    let all = Selection { routers: Vec::new(), servers: Vec::new() };
+    print(&units(target, &all).await?)?;
+
+    let count: u64 = target.call(target.api.import_status()).await?.records.values().sum();
     Ok(say::line(&format!("{count} imported records are not committed"))?)
 }
 
-/// Sends the units to a route, and waits until their servers rest.
-async fn turn(target: &Target, path: &str, selection: &Units, found: &[Value]) -> anyhow::Result<()> {
+/// [`Api::hand_over`] or [`Api::hand_back`].
+type Direction = for<'a> fn(&'a Api, &Ids) -> Call<'a, Outcome>;
+
+/// Hands the units over or back, and waits until their servers rest.
+async fn turn(
+    target: &Target,
+    direction: Direction,
+    selection: &Units,
+    found: &[Unit],
+) -> anyhow::Result<()> {
     let mut refused = Vec::new();
     for batch in found.chunks(BATCH_MAX) {
-        let ids: Vec<&str> = batch.iter().map(|unit| field(unit, "id")).collect();
-        refused.extend(findings(&target.ask("POST", path, json!({"ids": ids})).await?, "", batch));
+        let ids = Ids { ids: batch.iter().map(|unit| unit.id.clone()).collect() };
+        let outcome = target.call(direction(&target.api, &ids)).await?;
+        refused.extend(findings(outcome, "", &records(batch)));
     }
     let (mut told, mut since) = (BTreeSet::new(), Instant::now());
     let now = loop {
         let now = selection.find(target).await?;
-        let busy: Vec<&Value> = now.iter().filter(|unit| unit["is_busy"] == true).collect();
+        let busy: Vec<&Unit> = now.iter().filter(|unit| unit.is_busy).collect();
         if busy.is_empty() || selection.no_wait {
             break now;
         }
         // The operator may have to stop a guest, so this is said without a terminal, too.
-        let held = busy
-            .iter()
-            .filter(|unit| unit["reason"].is_string() && told.insert(field(unit, "id").to_owned()));
+        let held = busy.iter().filter(|unit| unit.reason.is_some() && told.insert(unit.id.clone()));
         held.for_each(|unit| say::aside(&line(unit)));
         if since.elapsed() > Duration::from_secs(30) {
             say::aside(&format!(
@@ -104,17 +119,21 @@ async fn turn(target: &Target, path: &str, selection: &Units, found: &[Value]) -
         tokio::time::sleep(Duration::from_millis(250 + now.len() as u64 / 4)).await;
     };
     print(&now)?;
-    let failed = now.iter().filter(|unit| unit["is_busy"] == false && unit["reason"].is_string());
-    refused.extend(failed.map(|unit| Finding::new(true, field(unit, "kind"), unit, field(unit, "reason"))));
+    for unit in now.iter().filter(|unit| !unit.is_busy) {
+        if let Some(reason) = &unit.reason {
+            refused.push(Finding::new(true, unit.kind.as_str(), &record(unit), reason));
+        }
+    }
     report(refused)
 }
 
 /// A guest shuts down in its own time, and its server here waits for that.
-async fn stop(source: &Source, unit: &Value) -> anyhow::Result<()> {
-    let (id, down) = (encoded(field(unit, "id")), json!({"admin_state_up": false}));
-    let (service, method, path, body) = match field(unit, "kind") {
-        "router" => (NETWORK, "PUT", format!("/v2.0/routers/{id}"), json!({"router": down})),
-        "load-balancer" => {
+async fn stop(source: &Source, unit: &Unit) -> anyhow::Result<()> {
+    let id = encoded(&unit.id);
+    let down = json!({"admin_state_up": false});
+    let (service, method, path, body) = match unit.kind {
+        Kind::Router => (NETWORK, "PUT", format!("/v2.0/routers/{id}"), json!({"router": down})),
+        Kind::Balancer => {
             (BALANCER, "PUT", format!("/v2/lbaas/loadbalancers/{id}"), json!({"loadbalancer": down}))
         }
         _ => {
@@ -166,8 +185,8 @@ async fn obstacles(
     units: &[Value],
     source: Option<&Source>,
 ) -> anyhow::Result<Vec<Finding>> {
-    let mut found = match target.try_hand_over(selection.body()).await? {
-        Some(outcome) => findings(&outcome, "server", units),
+    let mut found = match target.try_hand_over(&selection.body()).await? {
+        Some(outcome) => findings(outcome, "server", units),
         None => {
             let message = "Release 0.4 cannot tell whether it has hosts for them. Upgrade it.".to_owned();
             vec![Finding { is_refusal: source.is_some(), subject: "this cloud".to_owned(), message }]
@@ -190,7 +209,7 @@ pub async fn hand_over(
     force: bool,
 ) -> anyhow::Result<()> {
     let found = selection.find(target).await?;
-    let mut obstacles = obstacles(target, selection, &found, source).await?;
+    let mut obstacles = obstacles(target, selection, &records(&found), source).await?;
     if force {
         obstacles.iter_mut().for_each(|finding| finding.is_refusal = false);
     }
@@ -208,17 +227,17 @@ pub async fn hand_over(
         obstacles.retain(|finding| !finding.is_refusal);
         report(obstacles)?;
     }
-    turn(target, "/hand-over", selection, &found).await
+    turn(target, Api::hand_over, selection, &found).await
 }
 
 /// `loligo import hand-back`.
 pub async fn hand_back(target: &Target, selection: &Units) -> anyhow::Result<()> {
     let found = selection.find(target).await?;
-    if selection.dry_run { print(&found) } else { turn(target, "/hand-back", selection, &found).await }
+    if selection.dry_run { print(&found) } else { turn(target, Api::hand_back, selection, &found).await }
 }
 
 /// `loligo import commit`.
 pub async fn commit(target: &Target, force: bool) -> anyhow::Result<()> {
-    while target.ask("POST", "/commit", json!({"force": force})).await?["left"] != 0 {}
+    while target.call(target.api.commit_import(force)).await?.left != 0 {}
     Ok(say::line("committed: never start the source on these pools again")?)
 }

@@ -280,7 +280,9 @@ async fn details(source: &Source, target: &Target, plan: &mut Plan) -> anyhow::R
             let all: Value = serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default();
             let keys = ["project_id", "user_id", "parent_id", "service_metadata", "encryption_key_id"];
             backup["exported"] = keys.into_iter().map(|key| (key, all[key].clone())).collect();
-            locate_backup(backup, &target.image("backups", &backup_image(backup)).await?["snapshots"]);
+            if let Some(image) = target.image("backups", &backup_image(backup)).await? {
+                locate_backup(backup, &image.snapshots);
+            }
         }
         Ok(())
     })

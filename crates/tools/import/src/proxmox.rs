@@ -1,10 +1,14 @@
 //! `loligo import proxmox`: finds a guest's images, networks and project in this cloud.
 
-use crate::source::encoded;
-use crate::target::{Target, items};
+use crate::target::Target;
 use anyhow::{Context, bail, ensure};
+use cloud_api::IdOf;
+use cloud_api::identity::views::Project;
+use cloud_api::network::networks::Network;
+use cloud_api::network::subnets::Subnet;
+use cloud_client::Resource;
+use import_core::Finding;
 use import_core::proxmox::{Card, Disk, Guest, Places};
-use import_core::{Finding, field};
 use runtime::System;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -41,31 +45,32 @@ fn mapped<'a>(pairs: &'a [(String, String)], key: &str) -> Option<&'a str> {
 }
 
 /// The id of what has this name or id.
-async fn find(target: &Target, path: &str, word: &str) -> anyhow::Result<String> {
-    let key = path.rsplit('/').next().unwrap_or_default();
-    let named = target.api.get(&format!("{path}?name={}", encoded(word))).await?;
-    match items(&named, key).collect::<Vec<_>>()[..] {
-        [one] => Ok(field(one, "id").to_owned()),
+async fn find<R: Resource>(target: &Target, name_or_id: &str) -> anyhow::Result<IdOf<R>> {
+    let plural = R::COLLECTION.many;
+    let named = target.api.list::<R>(&[("name", name_or_id)]).await?;
+    match &named[..] {
+        [one] => Ok(one.id()),
         [] => {
-            let found = target.api.get(&format!("{path}/{}", encoded(word))).await;
-            found.ok().map(|_| word.to_owned()).with_context(|| format!("none of the {key} is called {word}"))
+            let id = IdOf::<R>::from(name_or_id);
+            ensure!(target.api.show(&id).await.is_ok(), "none of the {plural} is called {name_or_id}");
+            Ok(id)
         }
-        _ => bail!("several {key} are called {word}: give an id"),
+        _ => bail!("several {plural} are called {name_or_id}: give an id"),
     }
 }
 
 /// A disk's backend, and the bytes of its image there.
 async fn place_disk(target: &Target, disk: &Disk, backend: String) -> anyhow::Result<(String, u64)> {
     let Disk { image, storage, .. } = disk;
-    let found = target.image(&format!("backend:{backend}"), image).await?;
-    ensure!(
-        !found.is_null(),
-        "the backend {backend} lacks the image {image}: add the pool of {storage} with `loligo cloud backend add`, \
-         and give --storage {storage}=BACKEND"
-    );
+    let Some(found) = target.image(&format!("backend:{backend}"), image).await? else {
+        bail!(
+            "the backend {backend} lacks the image {image}: add the pool of {storage} with `loligo cloud backend add`, \
+             and give --storage {storage}=BACKEND"
+        );
+    };
 
-    let bytes = found["bytes"].as_u64().filter(|bytes| *bytes > 0);
-    let bytes = bytes.with_context(|| format!("{image} cannot be opened"))?;
+    let bytes = found.bytes;
+    ensure!(bytes > 0, "{image} cannot be opened");
     disk.check_size(bytes).map_err(anyhow::Error::msg)?;
     Ok((backend, bytes))
 }
@@ -79,25 +84,24 @@ async fn place_card(
 ) -> anyhow::Result<(String, Value)> {
     let name = mapped(&args.network, &card.bridge)
         .with_context(|| format!("give --network {}=NETWORK", card.bridge))?;
-    let network = find(target, "/network/v2.0/networks", name).await?;
-    let subnets = target.api.get(&format!("/network/v2.0/subnets?network_id={}", encoded(&network))).await?;
+    let network = find::<Network>(target, name).await?;
+    let subnets = target.api.list::<Subnet>(&[("network_id", network.as_str())]).await?;
 
     let mut fixed_ips = Vec::new();
     for address in &card.addresses {
-        let has = |subnet: &&Value| {
-            field(subnet, "cidr").parse::<ipnet::IpNet>().is_ok_and(|net| net.contains(address))
-        };
-        let subnet = items(&subnets, "subnets").find(has);
+        let has =
+            |subnet: &&Subnet| subnet.cidr.parse::<ipnet::IpNet>().is_ok_and(|net| net.contains(address));
+        let subnet = subnets.iter().find(has);
         let subnet = subnet.with_context(|| format!("{name} has no subnet for {address}"))?;
-        fixed_ips.push(json!({"subnet_id": subnet["id"], "ip_address": address}));
+        fixed_ips.push(json!({"subnet_id": subnet.id, "ip_address": address}));
     }
 
     for gateway in &card.gateways {
-        if !items(&subnets, "subnets").any(|subnet| field(subnet, "gateway_ip").parse() == Ok(*gateway)) {
+        if !subnets.iter().any(|subnet| subnet.gateway_ip == Some(*gateway)) {
             notes.push(format!("Its {} has the gateway {gateway}, which no subnet of {name} has.", card.key));
         }
     }
-    Ok((network, fixed_ips.into()))
+    Ok((network.to_string(), fixed_ips.into()))
 }
 
 pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
@@ -109,8 +113,8 @@ pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
 
     let guest = crate::files::read(&args.file, Guest::parse)?;
     let mut places = Places {
-        project: find(target, "/identity/v3/projects", &args.project).await?,
-        user: target.api.user.clone(),
+        project: find::<Project>(target, &args.project).await?.to_string(),
+        user: target.api.user.to_string(),
         is_unfiltered: args.unfiltered,
         now: http_core::time::zulu(System::now()),
         ..Places::default()

@@ -1,11 +1,11 @@
 //! [`Target`]: this cloud, as an import uses it. Each of its calls can be repeated.
 
-use crate::source::{encoded, patiently, refusal};
+use crate::source::{patiently, refusal};
 use anyhow::{Context, anyhow, ensure};
-use cloud_api::import::Kind;
-use cloud_client::{Api, Login};
+use cloud_api::import::{Kind, Outcome, PoolImage, Selection, Severity};
+use cloud_client::{Api, Call, Error, Login, Request, refusal_message};
 use http_core::Answer;
-use import_core::{Finding, Plan, Pools, batches, field};
+use import_core::{Finding, Plan, Pools, batches};
 use runtime::System;
 use runtime::say::{self, Meter};
 use serde_json::{Value, json};
@@ -20,23 +20,15 @@ pub struct Target {
     pub api: Api,
 }
 
-/// The items of a list in a response.
-pub fn items<'v>(body: &'v Value, key: &str) -> impl Iterator<Item = &'v Value> + use<'v> {
-    body[key].as_array().into_iter().flatten()
-}
-
 /// The findings in a response, about these records.
-pub fn findings(outcome: &Value, kind: &str, records: &[Value]) -> Vec<Finding> {
-    let finding = |found: &Value| {
-        let record = records.iter().find(|record| record["id"] == found["id"]).unwrap_or(found);
-        Finding::new(
-            found["severity"] == "refused",
-            record["kind"].as_str().unwrap_or(kind),
-            record,
-            field(found, "message"),
-        )
+pub fn findings(outcome: Outcome, kind: &str, records: &[Value]) -> Vec<Finding> {
+    let finding = |found: cloud_api::import::Finding| {
+        let unknown = json!({"id": found.id});
+        let record = records.iter().find(|record| record["id"] == found.id).unwrap_or(&unknown);
+        let kind = record["kind"].as_str().unwrap_or(kind);
+        Finding::new(found.severity == Severity::Refused, kind, record, found.message)
     };
-    items(outcome, "findings").map(finding).collect()
+    outcome.findings.into_iter().map(finding).collect()
 }
 
 /// Prints them, the worst last. Refusals make it fail.
@@ -48,14 +40,15 @@ pub fn report(mut findings: Vec<Finding>) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn body_of(answer: &Answer, method: &str, path: &str) -> anyhow::Result<Value> {
-    match (answer.status, answer.value()["error"]["message"].as_str()) {
-        (200..300, _) => Ok(answer.value()),
-        (404, Some(message)) if message.starts_with("No service") => {
-            Err(anyhow!("this cloud runs a release before 0.4: upgrade it"))
+/// The error of a call, in the cloud's own words where it has some.
+fn explain(error: Error) -> anyhow::Error {
+    let Error::Refused { request, response } = error else { return error.into() };
+    match refusal_message(&response) {
+        Some(message) if response.status == 404 && message.starts_with("No service") => {
+            anyhow!("this cloud runs a release before 0.4: upgrade it")
         }
-        (_, Some(message)) => Err(anyhow!("{}", message.replace(char::is_control, "?"))),
-        _ => Err(refusal(answer).context(format!("{method} /import{path} at this cloud"))),
+        Some(message) => anyhow!("{}", message.replace(char::is_control, "?")),
+        None => refusal(&response).context(format!("{request} at this cloud")),
     }
 }
 
@@ -81,53 +74,47 @@ impl Target {
         Ok(Target { api: Login::read(openrc).context("--openrc")?.open().await? })
     }
 
-    /// A call below `/import`.
-    pub async fn ask(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
-        let answer = self.request(method, path, body).await?;
-        body_of(&answer, method, path)
+    async fn send_patiently(&self, request: &Request) -> anyhow::Result<Answer> {
+        let what = format!("{request} at this cloud");
+        patiently(&what, async || Ok(self.api.send(request.clone()).await?)).await
     }
 
-    async fn request(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Answer> {
-        let path = format!("/import{path}");
-        let headers = [("content-type", "application/json")];
-        let body = bytes::Bytes::from(if body.is_null() { String::new() } else { body.to_string() });
-        let what = format!("{method} {path} at this cloud");
-        patiently(&what, async || self.api.request(method, &path, &headers, body.clone()).await).await
+    /// Makes a call, and repeats it while the cloud is busy or silent.
+    pub async fn call<T>(&self, call: Call<'_, T>) -> anyhow::Result<T> {
+        let response = self.send_patiently(call.request()).await?;
+        call.read(response).map_err(explain)
     }
 
     /// What would become of a handover. A cloud of release 0.4 cannot tell.
-    pub async fn try_hand_over(&self, selection: Value) -> anyhow::Result<Option<Value>> {
-        const PATH: &str = "/hand-over/dry-run";
-        let answer = self.request("POST", PATH, selection).await?;
-        if answer.status == 404 { Ok(None) } else { body_of(&answer, "POST", PATH).map(Some) }
+    pub async fn try_hand_over(&self, selection: &Selection) -> anyhow::Result<Option<Outcome>> {
+        let call = self.api.try_hand_over(selection);
+        let response = self.send_patiently(call.request()).await?;
+        if response.status == 404 { Ok(None) } else { call.read(response).map(Some).map_err(explain) }
     }
 
     /// The name of the pool for each role: `images`, `disks`, `backups` and `backend:NAME`.
     pub async fn pool_names(&self) -> anyhow::Result<BTreeMap<String, String>> {
-        let mut status = self.ask("GET", "/status", Value::Null).await?;
-        Ok(serde_json::from_value(status["pools"].take())?)
+        Ok(self.call(self.api.import_status()).await?.pools)
     }
 
     pub async fn pools(&self) -> anyhow::Result<Pools> {
         let mut pools = Pools::new();
         for role in self.pool_names().await?.into_keys() {
-            let found = self.ask("GET", &format!("/pools/{}", encoded(&role)), Value::Null).await?;
-            pools
-                .insert(role, items(&found, "images").map(|image| field(image, "name").to_owned()).collect());
+            let found = self.call(self.api.pool_images(&role, None)).await?;
+            pools.insert(role, found.images.into_iter().map(|image| image.name).collect());
         }
         Ok(pools)
     }
 
-    /// Its `bytes` and `snapshots`; null if the pool lacks it.
-    pub async fn image(&self, pool: &str, name: &str) -> anyhow::Result<Value> {
-        let path = format!("/pools/{}?image={}", encoded(pool), encoded(name));
-        Ok(items(&self.ask("GET", &path, Value::Null).await?, "images").next().cloned().unwrap_or_default())
+    /// `None` if the pool lacks it.
+    pub async fn image(&self, pool: &str, name: &str) -> anyhow::Result<Option<PoolImage>> {
+        Ok(self.call(self.api.pool_images(pool, Some(name))).await?.images.into_iter().next())
     }
 
     /// Sends a plan's records, or only tries them.
     async fn send(&self, plan: &Plan, is_dry: bool) -> anyhow::Result<Sent> {
-        let dry_run = format!("/dry-runs/{:x}", System::random_u64());
-        let mut path = if is_dry { format!("{dry_run}?first=true") } else { "/records".to_owned() };
+        let dry_run = System::random_u64();
+        let mut is_first = true;
 
         let mut sent = Sent { is_dry, counts: Vec::new(), findings: Vec::new() };
         for kind in Kind::ALL.iter().filter(|kind| !plan.of(**kind).is_empty()) {
@@ -150,10 +137,15 @@ impl Target {
                         continue;
                     }
                 };
-                let outcome = self.ask("POST", &path, json!({"kind": name, "records": batch})).await?;
-                path.truncate(path.find('?').unwrap_or(path.len()));
-                new += outcome["new"].as_u64().unwrap_or(0);
-                found.extend(findings(&outcome, name, batch));
+                let call = match is_dry {
+                    true => self.api.try_records(dry_run, is_first, *kind, batch),
+                    false => self.api.import_records(*kind, batch),
+                };
+                let outcome = self.call(call).await?;
+                is_first = false;
+
+                new += outcome.new;
+                found.extend(findings(outcome, name, batch));
                 batch.iter().for_each(|_| meter.step());
             }
 
@@ -163,7 +155,7 @@ impl Target {
         }
 
         if is_dry {
-            self.ask("DELETE", &dry_run, Value::Null).await?;
+            self.call(self.api.end_dry_run(dry_run)).await?;
         }
         Ok(sent)
     }

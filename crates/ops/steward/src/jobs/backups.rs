@@ -6,12 +6,16 @@
 use super::selection::{Selection, is_named};
 use super::{Run, Tally, records, zone};
 use crate::Cluster;
-use crate::cloud::{self, COMPUTE, Disk, Resource};
+use crate::cloud::{self, Disk, Resource};
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::{Backup, Files, Repository};
 use backup_core::{Item, Kind};
-use cloud_client::Api;
+use cloud_api::Decode;
+use cloud_api::compute::servers::{Server, ServerImage};
+use cloud_api::image::views::Image;
+use cloud_api::network::ports::Port;
+use cloud_client::{Api, Microversion};
 use rados::{Errno, Local};
 use rbd::{LocalImage, Open};
 use serde_json::{Value, json};
@@ -27,25 +31,29 @@ pub fn records_item() -> Item {
     Item { kind: Kind::Records, id: "cluster".into() }
 }
 
-/// What a restore needs to make the thing anew.
+/// What a restore needs to make the thing anew. A backup holds the cloud's responses with all their fields,
+/// so their microversions are part of its format.
 async fn settings(api: &Api, item: &Item, resource: &Resource) -> anyhow::Result<Value> {
+    const SERVER_MINOR: u16 = 67;
+
     let mut settings = json!({"volumes": {}});
     for disk in resource.disks.iter() {
         if let Some(id) = &disk.volume {
-            settings["volumes"][&disk.device] = cloud::volume(api, id).await?;
+            settings["volumes"][&disk.device] = cloud::volume(api, &id.into()).undecoded().await?;
         }
     }
+
     if item.kind == Kind::Server {
-        let mut server =
-            api.ask_in(COMPUTE, "GET", &format!("/compute/v2.1/servers/{}", item.id), Value::Null).await?;
-        settings["ports"] =
-            api.get(&format!("/network/v2.0/ports?device_id={}", item.id)).await?["ports"].take();
+        let show = api.show::<Server>(&item.id.as_str().into());
+        let server = show.in_microversion(Microversion::Compute(SERVER_MINOR)).undecoded().await?;
+
+        settings["ports"] = api.list::<Port>(&[("device_id", &item.id)]).undecoded().await?;
         // The image may be gone, and the server does not need it.
-        if let Some(image) = server["server"]["image"]["id"].as_str() {
-            settings["image"] = api.get(&format!("/image/v2/images/{image}")).await.unwrap_or_default();
+        if let Ok(Some(image)) = ServerImage::field(&server, "image", SERVER_MINOR) {
+            settings["image"] = api.show::<Image>(&image.id.into()).undecoded().await.unwrap_or_default();
         }
         settings["devices"] = resource.disks.iter().map(|disk| disk.device.clone()).collect();
-        settings["server"] = server["server"].take();
+        settings["server"] = server;
     }
     Ok(settings)
 }

@@ -1,7 +1,7 @@
 //! The records of monitors and cloud, as files of a backup.
 
 use crate::{Cluster, cloud};
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use backup_core::Key;
 use bytes::Bytes;
 use serde_json::json;
@@ -22,14 +22,8 @@ const OF_MONITORS: [(&str, &str); 7] = [
 
 async fn of_cloud(link: &CloudLink) -> anyhow::Result<Bytes> {
     let api = cloud::log_in(Some(link)).await?;
-    let answer = api.request("GET", "/compute/operator/records", &[], Bytes::new()).await?;
-    ensure!(
-        answer.status == 200,
-        "the cloud answers {}: {}",
-        answer.status,
-        String::from_utf8_lossy(&answer.body)
-    );
-    let opened = Key::derive(link.records_key.as_bytes()).open(&answer.body);
+    let records = api.records().await?;
+    let opened = Key::derive(link.records_key.as_bytes()).open(&records);
     Ok(opened.context("the steward's key does not open the cloud's records: join the cloud again")?.into())
 }
 

@@ -5,8 +5,8 @@ use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
 use anyhow::{Context, anyhow};
 use backup_core::{Item, Kind};
+use cloud_api::compute::operator::Frozen;
 use cloud_client::Api;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use steward_core::Selector;
 
@@ -62,8 +62,7 @@ impl Selection {
         let (selectors, mut items) = (&run.schedule().select, BTreeMap::new());
         let (mut api, mut unsettled) = (None, BTreeSet::new());
         if selectors.iter().any(Selector::needs_cloud) {
-            let inventory =
-                Inventory::fetch(api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?)).await?;
+            let inventory = api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?).inventory().await?;
             let mut attached = BTreeSet::new();
             for (kind, resource) in resources(&inventory).filter(|(_, r)| r.is_settled && !r.disks.is_empty())
             {
@@ -117,7 +116,7 @@ impl Selection {
     /// Notes the failures of a run's items, but for those that were deleted meanwhile.
     pub async fn report(&self, failures: Vec<(&Item, anyhow::Error)>, tally: &mut Tally) {
         let now = match self.api.as_ref().filter(|_| !failures.is_empty()) {
-            Some(api) => Inventory::fetch(api).await.ok(),
+            Some(api) => api.inventory().await.ok(),
             None => None,
         };
         for (item, error) in failures {
@@ -134,16 +133,19 @@ impl Selection {
     /// the run: without its help the disks are as after a power cut.
     pub async fn frozen<T>(&self, server: &Resource, tally: &mut Tally, take: impl Future<Output = T>) -> T {
         let Some(api) = self.api.as_ref().filter(|_| server.can_freeze) else { return take.await };
-        let ask = async |what: &str| {
-            let answer =
-                api.ask("POST", &format!("/compute/operator/servers/{}/{what}", server.id), json!({})).await;
-            answer.inspect_err(|e| tracing::warn!("server {}: {e:#}", server.id)).ok()?["file_systems"]
-                .as_u64()
+        let id = server.id.as_str().into();
+        let file_systems = |result: Result<Frozen, cloud_client::Error>| match result {
+            Ok(frozen) => Some(frozen.file_systems),
+            Err(e) => {
+                tracing::warn!("server {}: {:#}", server.id, anyhow!(e));
+                None
+            }
         };
-        let frozen = ask("freeze").await;
+
+        let frozen = file_systems(api.freeze(&id).await);
         let taken = take.await;
         // Fewer are thawed if the host has done it first.
-        if ask("thaw").await != frozen || frozen.is_none() {
+        if file_systems(api.thaw(&id).await) != frozen || frozen.is_none() {
             tally.notes.push(format!("server:{} was not frozen", server.id));
         }
         taken

@@ -7,22 +7,25 @@ use super::backups::with_images;
 use super::selection::Selection;
 use super::{Run, Tally, zone};
 use crate::Cluster;
-use crate::cloud::{self, COMPUTE, Resource, await_status, items, text};
+use crate::cloud::{Resource, await_status};
 use anyhow::Context;
 use backup_core::Kind;
+use cloud_api::IdOf;
+use cloud_api::compute::actions::CreateImage;
+use cloud_api::identity::views::Project;
+use cloud_api::image::views::Image;
+use cloud_api::volume::views::Snapshot;
 use cloud_client::Api;
 use jiff::fmt::strtime;
 use rados::Errno;
 use schedule::{Counting, Retention, TimeZone, timestamp};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use steward_core::Selector;
 use steward_core::fs_schedules::FsPath;
 
 /// As stock's module `snap_schedule` has it.
 const STAMP: &str = "%Y-%m-%d-%H_%M_%S";
-/// The property of a server's image that names its schedule.
-const PROPERTY: &str = "loligo_schedule";
 
 const FOLDER_IS_FULL: &str = "the folder has as many snapshots as mds_max_snaps_per_dir allows: \
                               remove some that are not of this schedule, or raise that limit";
@@ -189,27 +192,20 @@ impl Series {
     }
 
     async fn of_volume(&self, api: &Api, volume: &Resource) -> anyhow::Result<Rotation> {
-        let path = format!("{}/snapshots", cloud::volumes(api));
-        let mut rotation = Rotation::default();
-
         let take = async {
-            let request = json!({"snapshot": {"volume_id": volume.id, "force": true, "name": self.name()}});
-            let made = api.ask("POST", &path, request).await?;
-            let path = format!("{path}/{}", text(&made["snapshot"]["id"]));
-            await_status(api, &path, "/snapshot/status", "available").await
+            let fields = json!({"volume_id": volume.id, "force": true, "name": self.name()});
+            let id = api.create::<Snapshot>(fields).await?;
+            await_status(api, &id, |snapshot| &snapshot.status, "available").await
         };
+        let mut rotation = Rotation::default();
         rotation.note_snapshot(take.await.map(drop));
 
-        let all = api.get(&format!("{path}?all_tenants=1&volume_id={}", volume.id)).await?;
-        let listed =
-            items(&all["snapshots"]).iter().filter(|s| s["status"] != "deleting").map(|snapshot| Listed {
-                name: text(&snapshot["name"]).to_owned(),
-                is_whole: snapshot["status"] == "available",
-                handle: text(&snapshot["id"]),
-            });
+        let all = api.list::<Snapshot>(&[("all_tenants", "1"), ("volume_id", &volume.id)]).await?;
+        let listed = all.into_iter().filter(|snapshot| snapshot.status != "deleting").map(|snapshot| {
+            Listed { name: snapshot.name, is_whole: snapshot.status == "available", handle: snapshot.id }
+        });
         for id in self.expired(listed, usize::MAX) {
-            let removed = api.ask("DELETE", &format!("{path}/{id}"), json!({})).await;
-            rotation.note_removal(removed.map(drop));
+            rotation.note_removal(api.delete(&id).await.map_err(Into::into));
         }
         Ok(rotation)
     }
@@ -223,13 +219,12 @@ impl Series {
         tally: &mut Tally,
     ) -> anyhow::Result<Rotation> {
         let take = async {
-            let image = json!({"name": format!("{:.150} {}", server.name, self.name()), "metadata": {PROPERTY: self.name()}});
-            let path = format!("/compute/v2.1/servers/{}/action", server.id);
-            let path = format!(
-                "/image/v2/images/{}",
-                text(&api.ask_in(COMPUTE, "POST", &path, json!({"createImage": image})).await?["image_id"])
-            );
-            await_status(api, &path, "/status", "active").await
+            let image = CreateImage {
+                name: format!("{:.150} {}", server.name, self.name()),
+                metadata: [(Image::SCHEDULE_PROPERTY.to_owned(), self.name())].into(),
+            };
+            let id = api.create_server_image(&server.id.as_str().into(), &image).await?;
+            await_status(api, &id, |image| &image.status, "active").await
         };
         // The copy of a local disk takes too long for a freeze.
         let starts_from_volume = server.disks.first().is_some_and(|disk| disk.volume.is_some());
@@ -237,48 +232,45 @@ impl Series {
         let mut rotation = Rotation::default();
         rotation.note_snapshot(taken.map(drop));
 
-        let owned_by = |project: &str| {
-            format!("/image/v2/images?instance_uuid={}&owner={project}&limit=1000", server.id)
+        let project = IdOf::<Project>::from(&server.project);
+        let owned_by = |owner: &IdOf<Project>| {
+            api.list::<Image>(&[("instance_uuid", &server.id), ("owner", owner.as_str()), ("limit", "1000")])
         };
+
         // Also those that an interrupted run has left with the steward's project.
-        let made = api.get(&owned_by(&api.project)).await?;
-        for image in items(&made["images"]).iter().filter(|image| self.time(text(&image[PROPERTY])).is_some())
-        {
-            let path = format!("/image/v2/images/{}", text(&image["id"]));
-            let patch = json!([{"op": "replace", "path": "/owner", "value": server.project}]).to_string();
-            let given =
-                api.send("PATCH", &path, "application/openstack-images-v2.1-json-patch", patch.into()).await;
-            rotation.first_error = rotation.first_error.take().or(given.err());
+        let made = owned_by(&api.project).await?;
+        for image in made.iter().filter(|image| self.time(&image.schedule).is_some()) {
+            if let Err(e) = api.set_image_owner(&image.id, &project).await {
+                rotation.first_error.get_or_insert(e.into());
+            }
         }
 
-        let all = api.get(&owned_by(&server.project)).await?;
-        let listed = items(&all["images"]).iter().map(|image| Listed {
-            name: text(&image[PROPERTY]).to_owned(),
-            is_whole: image["status"] == "active",
+        let all = owned_by(&project).await?;
+        let listed = all.iter().map(|image| Listed {
+            name: image.schedule.clone(),
+            is_whole: image.status == "active",
             handle: image,
         });
         for image in self.expired(listed, usize::MAX) {
-            rotation.note_removal(remove_image(api, image, &server.project).await);
+            rotation.note_removal(remove_image(api, image, &project).await);
         }
         Ok(rotation)
     }
 }
 
 /// Removes a server's image, with the snapshots of volumes that it consists of.
-async fn remove_image(api: &Api, image: &Value, project: &str) -> anyhow::Result<()> {
-    api.ask("DELETE", &format!("/image/v2/images/{}", text(&image["id"])), json!({})).await?;
+async fn remove_image(api: &Api, image: &Image, project: &IdOf<Project>) -> anyhow::Result<()> {
+    api.delete(&image.id).await?;
 
-    let mapping: Value = serde_json::from_str(text(&image["block_device_mapping"])).unwrap_or_default();
     let mut result = Ok(());
-    for id in items(&mapping).iter().map(|disk| text(&disk["snapshot_id"])).filter(|id| is_id(id)) {
+    for id in image.snapshots().iter().filter(|id| is_id(id)) {
         // The project can write any id into its image, and only its own snapshots may go.
-        let path = format!("{}/snapshots/{id}", cloud::volumes(api));
-        let shown = api.get(&path).await.unwrap_or_default();
-        if shown["snapshot"]["os-extended-snapshot-attributes:project_id"] == project {
-            result = result.and(api.ask("DELETE", &path, json!({})).await.map(drop));
+        let is_own = api.show(id).await.is_ok_and(|snapshot| snapshot.project.as_ref() == Some(project));
+        if is_own {
+            result = result.and(api.delete(id).await);
         }
     }
-    result
+    Ok(result?)
 }
 
 fn is_id(text: &str) -> bool {

@@ -2,56 +2,30 @@
 //! drafts, and then swaps those in by itself.
 
 use super::plan::Target;
-use crate::cloud::text;
 use anyhow::{Context, anyhow};
-use bytes::Bytes;
-use cloud_client::Api;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use cloud_api::IdOf;
+use cloud_api::compute::operator::{BeginRestore, Restore, SwapDrafts};
+use cloud_client::{Api, Call, Error, refusal_message};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-const PATH: &str = "/compute/operator/restores";
-/// From this format level on, a cloud has that path.
+/// From this format level on, a cloud offers restores.
 const LEVEL: u16 = 4;
 /// The wait for a cloud that does not answer during the swap, as in an election.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 
-#[derive(Deserialize)]
-struct Restore {
-    id: String,
-    status: String,
-    reason: Option<String>,
-    lease_seconds: u64,
-    disks: Vec<HeldDisk>,
-}
-
-#[derive(Deserialize)]
-struct HeldDisk {
-    pool: String,
-    image: String,
-    draft: String,
-}
-
 /// The inner error is the cloud's refusal. After the outer one, it is unknown what the cloud has done.
-async fn call(
-    api: &Api,
-    method: &str,
-    path: &str,
-    body: Option<Value>,
-) -> anyhow::Result<anyhow::Result<Restore>> {
-    let body = body.map_or_else(Bytes::new, |body| body.to_string().into());
-    let answer = api.request(method, path, &[("content-type", "application/json")], body).await?;
-    let mut body = answer.value();
-    if answer.status == 200 {
-        return Ok(Ok(serde_json::from_value(body["restore"].take())?));
-    }
+async fn send(call: Call<'_, Restore>) -> anyhow::Result<anyhow::Result<Restore>> {
+    let response = match call.await {
+        Ok(restore) => return Ok(Ok(restore)),
+        Err(Error::Refused { response, .. }) => response,
+        Err(other) => return Err(other.into()),
+    };
 
-    let fault = body.as_object().and_then(|body| body.values().next());
-    let error =
-        anyhow!("the cloud answers {}: {}", answer.status, fault.map_or("", |fault| text(&fault["message"])));
-    if matches!(answer.status, 400 | 403 | 404 | 409) { Ok(Err(error)) } else { Err(error) }
+    let message = refusal_message(&response).unwrap_or_default();
+    let error = anyhow!("the cloud answers {}: {message}", response.status);
+    if matches!(response.status, 400 | 403 | 404 | 409) { Ok(Err(error)) } else { Err(error) }
 }
 
 pub struct Hold<'a> {
@@ -72,11 +46,15 @@ impl<'a> Hold<'a> {
         targets: &[Target<'_>],
         is_dry_run: bool,
     ) -> anyhow::Result<Hold<'a>> {
-        let disks =
-            Vec::from_iter(targets.iter().map(|target| target.volume.as_ref().unwrap_or(&target.image)));
+        let disks = targets.iter().map(|target| target.volume.as_ref().unwrap_or(&target.image));
         let servers = BTreeSet::from_iter(targets.iter().flat_map(|target| &target.servers));
-        let request = json!({"name": name, "disks": disks, "servers": servers, "dry_run": is_dry_run});
-        let hold = Hold { api, restore: call(api, "POST", PATH, Some(request)).await?? };
+        let request = BeginRestore {
+            name: name.to_owned(),
+            disks: disks.cloned().collect(),
+            servers: servers.into_iter().cloned().collect(),
+            dry_run: is_dry_run,
+        };
+        let hold = Hold { api, restore: send(api.begin_restore(&request)).await?? };
 
         let held = hold.restore.disks.iter().map(|disk| (&disk.pool, &disk.image));
         if !is_dry_run && !held.eq(targets.iter().map(|target| (&target.pool, &target.image))) {
@@ -91,13 +69,8 @@ impl<'a> Hold<'a> {
         self.restore.disks.iter().map(|disk| disk.draft.clone()).collect()
     }
 
-    async fn call(
-        &self,
-        method: &str,
-        action: &str,
-        body: Option<Value>,
-    ) -> anyhow::Result<anyhow::Result<Restore>> {
-        call(self.api, method, &format!("{PATH}/{}{action}", self.restore.id), body).await
+    fn id(&self) -> IdOf<Restore> {
+        self.restore.id.as_str().into()
     }
 
     /// Renews the lease until the cloud refuses that.
@@ -105,19 +78,20 @@ impl<'a> Hold<'a> {
         let interval = Duration::from_secs(self.restore.lease_seconds) / 4;
         loop {
             let next = Instant::now() + interval;
-            if let Ok(Ok(Err(refusal))) = timeout(interval, self.call("POST", "/renew", None)).await {
+            if let Ok(Ok(Err(refusal))) = timeout(interval, send(self.api.renew_restore(&self.id()))).await {
                 return refusal;
             }
             tokio::time::sleep_until(next).await;
         }
     }
 
-    /// Has the cloud swap the drafts in, and waits for that. The errors are as of [`call`].
+    /// Has the cloud swap the drafts in, and waits for that. The errors are as of [`send`].
     pub async fn swap(&self, draft_ids: &[String]) -> anyhow::Result<anyhow::Result<()>> {
         let began = Instant::now();
         let mut heard = began;
         let mut reported = None;
-        let mut answer = self.call("POST", "/swap", Some(json!({"draft_ids": draft_ids}))).await;
+        let request = SwapDrafts { draft_ids: draft_ids.to_vec() };
+        let mut answer = send(self.api.swap_drafts(&self.id(), &request)).await;
 
         loop {
             match answer {
@@ -142,12 +116,12 @@ impl<'a> Hold<'a> {
                 Err(_) => {}
             }
             sleep((began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))).await;
-            answer = self.call("GET", "", None).await;
+            answer = send(self.api.show_restore(&self.id())).await;
         }
     }
 
     /// Ends the restore unless it has ended. The cloud removes the drafts.
     pub async fn cancel(&self) -> anyhow::Result<()> {
-        self.call("DELETE", "", None).await.map(drop)
+        send(self.api.cancel_restore(&self.id())).await.map(drop)
     }
 }

@@ -6,13 +6,18 @@ mod plan;
 pub mod undo;
 
 use crate::Cluster;
-use crate::cloud::{self, COMPUTE, await_status, items, text};
+use crate::cloud::{await_status, items, text};
 use crate::jobs::backups::{IMAGE_SNAPSHOT, WHOLE_CLOUD, with_images};
 use anyhow::{Context, bail, ensure};
 use backup::disks::pool;
 use backup::{Backup, Files, Repository, size};
 use backup_core::{Disk, Item, Kind, Node};
-use cloud_client::Api;
+use cloud_api::IdOf;
+use cloud_api::compute::flavors::Flavor;
+use cloud_api::compute::servers::Server;
+use cloud_api::network::ports::Port;
+use cloud_api::volume::views::Volume;
+use cloud_client::{Api, VolumeAction};
 use plan::{Request, is_generated};
 use rados::{Errno, Local, Pool, Rados};
 use runtime::say;
@@ -42,6 +47,14 @@ fn pick(object: &Value, names: &[&str]) -> Map<String, Value> {
         .filter(|name| !object[**name].is_null())
         .map(|name| (name.to_string(), object[*name].clone()))
         .collect()
+}
+
+/// The properties of a saved image that describe a guest's hardware and system.
+fn hardware_properties(image: &Value) -> BTreeMap<&str, &str> {
+    let is_hardware =
+        |key: &str| key.starts_with("hw_") || key.starts_with("os_") && !key.starts_with("os_hash");
+    let properties = image.as_object().into_iter().flatten().filter(|(key, _)| is_hardware(key));
+    properties.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect()
 }
 
 async fn exists(pool: &Pool<Local>, image: &str) -> anyhow::Result<bool> {
@@ -119,63 +132,48 @@ impl Restorer<'_> {
         node: &Node,
         old: &Value,
         image: &Value,
-    ) -> anyhow::Result<String> {
-        let path = format!("{}/volumes", cloud::volumes(api));
+    ) -> anyhow::Result<IdOf<Volume>> {
         let mut new = pick(old, &["description", "volume_type", "metadata"]);
         new.insert("name".into(), UNFINISHED.into());
         new.insert("size".into(), node.size.div_ceil(GIB).max(1).into());
-        let id = text(&api.ask("POST", &path, json!({"volume": new})).await?["volume"]["id"]).to_owned();
-        let (path, action) = (format!("{path}/{id}"), format!("{path}/{id}/action"));
-        let fill = async {
-            let made = await_status(api, &path, "/volume/status", "available").await?;
-            ensure!(made["volume"]["encrypted"] != true, "its volume type is encrypted now");
-            let devices = std::slice::from_ref(&node.name);
-            self.replace(&Request { backup, files, devices, new_volume: Some(&id) }).await?;
+        let id = api.create::<Volume>(new.into()).await?;
 
-            let is_hardware = |(key, value): &(&String, &Value)| {
-                (key.starts_with("hw_") || key.starts_with("os_")) && value.is_string()
-            };
-            let hardware = image
-                .as_object()
-                .into_iter()
-                .flatten()
-                .filter(is_hardware)
-                .filter(|(key, _)| !key.starts_with("os_hash"));
-            let metadata: BTreeMap<_, _> = hardware.collect();
+        let fill = async {
+            let made = await_status(api, &id, |volume| &volume.status, "available").await?;
+            ensure!(!made.encrypted, "its volume type is encrypted now");
+            let devices = std::slice::from_ref(&node.name);
+            self.replace(&Request { backup, files, devices, new_volume: Some(id.as_str()) }).await?;
+
             if old["bootable"] == "true" {
-                api.ask("POST", &action, json!({"os-set_bootable": {"bootable": true}})).await?;
-                api.ask("POST", &action, json!({"os-set_image_metadata": {"metadata": metadata}})).await?;
+                api.act_on_volume(&id, VolumeAction::SetBootable).await?;
+                api.act_on_volume(&id, VolumeAction::SetImageMetadata(&hardware_properties(image))).await?;
             }
-            api.ask("PUT", &path, json!({"volume": {"name": old["name"]}})).await.map(drop)
+            api.update(&id, json!({"name": old["name"]})).await?;
+            anyhow::Ok(())
         };
-        match fill.await {
-            Ok(()) => Ok(say::line(&format!("volume {id} is restored")).map(|()| id)?),
+        if let Err(e) = fill.await {
             // Half a volume must not pass for a whole one.
-            Err(e) => api.ask("DELETE", &path, json!({})).await.and(Err(e)),
+            api.delete(&id).await?;
+            return Err(e);
         }
+
+        say::line(&format!("volume {id} is restored"))?;
+        Ok(id)
     }
 
     /// A port like `old`, with its addresses if they are free.
-    async fn new_port(&self, api: &Api, old: &Value) -> anyhow::Result<Value> {
-        let make = async |names: &[&str]| {
-            let port = pick(
-                old,
-                &[&["network_id", "name", "security_groups", "allowed_address_pairs"], names].concat(),
-            );
-            anyhow::Ok(
-                api.ask("POST", "/network/v2.0/ports", json!({"port": port})).await?["port"]["id"].take(),
-            )
+    async fn new_port(&self, api: &Api, old: &Value) -> anyhow::Result<IdOf<Port>> {
+        let create = |addresses: &[&str]| {
+            let names =
+                [&["network_id", "name", "security_groups", "allowed_address_pairs"], addresses].concat();
+            api.create::<Port>(pick(old, &names).into())
         };
-        match make(&["mac_address", "fixed_ips"]).await {
-            Ok(id) => Ok(id),
-            Err(_) => {
-                say::aside(&format!(
-                    "the addresses of port {} are not free, so it gets new ones",
-                    text(&old["id"])
-                ));
-                make(&[]).await
-            }
+        if let Ok(id) = create(&["mac_address", "fixed_ips"]).await {
+            return Ok(id);
         }
+
+        say::aside(&format!("the addresses of port {} are not free, so it gets new ones", text(&old["id"])));
+        Ok(create(&[]).await?)
     }
 
     async fn new_server(&self, api: &Api, backup: &Backup, files: &Files) -> anyhow::Result<()> {
@@ -185,10 +183,10 @@ impl Restorer<'_> {
             files.nodes.contains_key(root),
             "it lacks the root disk {root}, which was in another cluster: restore its disks one by one"
         );
+        let wanted = &old["flavor"]["original_name"];
         // An administrator may use the private flavors of other projects, but must ask to see them.
-        let (flavors, wanted) =
-            (api.get("/compute/v2.1/flavors?is_public=None").await?, &old["flavor"]["original_name"]);
-        let flavor = items(&flavors["flavors"]).iter().find(|flavor| flavor["name"] == *wanted);
+        let flavors = api.list::<Flavor>(&[("is_public", "None")]).await?;
+        let flavor = flavors.iter().find(|flavor| *wanted == flavor.summary.name);
         let flavor = flavor.with_context(|| {
             format!(
                 "this login sees no flavor {wanted}. If it is private, as those of imported guests are, run \
@@ -203,7 +201,7 @@ impl Restorer<'_> {
 
         let (mut networks, mut mappings) = (Vec::new(), Vec::new());
         for port in items(&settings["ports"]) {
-            networks.push(json!({"port": self.new_port(api, port).await?}));
+            networks.push(json!({"port": self.new_port(api, port).await?.as_str()}));
         }
         for device in items(&settings["devices"]).iter().map(text) {
             let (Some(node), Some(disk)) = (files.nodes.get(device), files.manifest.disks.get(device)) else {
@@ -226,19 +224,18 @@ impl Restorer<'_> {
                 )
                 .await?;
             let index = if is_root { 0 } else { -1 };
-            mappings.push(json!({"uuid": id, "source_type": "volume", "destination_type": "volume", "boot_index": index}));
+            mappings.push(json!({"uuid": id.as_str(), "source_type": "volume", "destination_type": "volume", "boot_index": index}));
         }
         let mut new = pick(old, &["name", "description", "metadata", "tags"]);
         new.extend(old["OS-EXT-SRV-ATTR:user_data"].as_str().map(|data| ("user_data".into(), data.into())));
         let networks = if networks.is_empty() { "none".into() } else { networks.into() };
-        new.extend([("flavorRef".into(), flavor["id"].clone()), ("networks".into(), networks)]);
+        new.extend([("flavorRef".into(), flavor.summary.id.as_str().into()), ("networks".into(), networks)]);
         new.extend([
             ("block_device_mapping_v2".into(), mappings.into()),
             ("config_drive".into(), (old["config_drive"] == "True").into()),
         ]);
-        let made = api.ask_in(COMPUTE, "POST", "/compute/v2.1/servers", json!({"server": new})).await?;
-        let id = text(&made["server"]["id"]);
-        await_status(api, &format!("/compute/v2.1/servers/{id}"), "/server/status", "active").await?;
+        let id = api.create::<Server>(new.into()).await?;
+        await_status(api, &id, |server| server.status.as_str(), "active").await?;
         Ok(say::line(&format!("server {id} is restored"))?)
     }
 

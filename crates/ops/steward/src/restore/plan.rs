@@ -3,13 +3,15 @@
 use super::GIB;
 use crate::Cluster;
 use crate::check::owner_id;
-use crate::cloud::{self, COMPUTE, Inventory, Resource, items, text};
-use anyhow::{Context, bail, ensure};
+use crate::cloud::{self, Inventory, Resource, text};
+use anyhow::{Context, anyhow, bail, ensure};
 use backup::{Backup, Files};
 use backup_core::{Disk, Kind, Node};
+use cloud_api::Decode;
+use cloud_api::compute::servers::Server;
+use cloud_api::volume::views::Volume;
 use cloud_client::Api;
 use runtime::say;
-use serde_json::Value;
 use std::fmt;
 use steward_core::ownership::{Claim, Holder, Refusal, VolumeFacts};
 
@@ -70,29 +72,24 @@ pub fn is_generated(disk: &Disk) -> bool {
     [".config", ".swap", ".rescue"].iter().any(|end| disk.image.ends_with(end))
 }
 
-fn volume_facts(volume: &Value) -> VolumeFacts {
-    let field = |name: &str| volume[name].as_str().map(str::to_owned);
-    let servers =
-        items(&volume["attachments"]).iter().filter_map(|attachment| attachment["server_id"].as_str());
+fn volume_facts(volume: &Volume) -> VolumeFacts {
+    let servers = volume.attachments.iter().filter_map(|attachment| attachment.server_id.as_deref());
     VolumeFacts {
-        status: text(&volume["status"]).to_owned(),
-        project: field("os-vol-tenant-attr:tenant_id"),
+        status: volume.status.clone(),
+        project: volume.project.clone(),
         servers: servers.map(str::to_owned).collect(),
-        is_encrypted: volume["encrypted"] == true,
-        key_id: field("encryption_key_id"),
+        is_encrypted: volume.encrypted,
+        key_id: volume.encryption_key_id.clone(),
     }
 }
 
 async fn holder(api: &Api, server: &Resource) -> anyhow::Result<Holder> {
-    let shown =
-        api.ask_in(COMPUTE, "GET", &format!("/compute/v2.1/servers/{}", server.id), Value::Null).await?;
-    let state =
-        ["OS-EXT-STS:task_state", "OS-EXT-STS:vm_state"].iter().find_map(|key| shown["server"][key].as_str());
-    Ok(Holder {
-        id: server.id.clone(),
-        name: server.name.clone(),
-        state: state.unwrap_or("unknown").to_owned(),
-    })
+    let shown = api.show::<Server>(&server.id.as_str().into()).await?;
+    let state = match shown.details {
+        Some(details) => details.task_state.unwrap_or(details.vm_state),
+        None => "unknown".to_owned(),
+    };
+    Ok(Holder { id: server.id.clone(), name: server.name.clone(), state })
 }
 
 fn has_image(resource: &Resource, pool: &str, image: &str) -> bool {
@@ -101,11 +98,11 @@ fn has_image(resource: &Resource, pool: &str, image: &str) -> bool {
 
 /// Refuses an image of the cloud whose volume is busy, or whose server is not stopped.
 pub async fn check_replaceable(api: &Api, pool: &str, image: &str) -> anyhow::Result<()> {
-    let inventory = Inventory::fetch(api).await?;
+    let inventory = api.inventory().await?;
     let mut claim = Claim::default();
 
     if let Some(volume) = inventory.volumes.iter().find(|volume| has_image(volume, pool, image)) {
-        claim.present = Some(volume_facts(&cloud::volume(api, &volume.id).await?));
+        claim.present = Some(volume_facts(&cloud::volume(api, &volume.id.as_str().into()).await?));
     }
     for server in inventory.servers.iter().filter(|server| has_image(server, pool, image)) {
         claim.holders.push(holder(api, server).await?);
@@ -196,14 +193,16 @@ impl<'a> Request<'a> {
         target.image.clone_from(&disk.image);
         target.volume = Some(volume.id.clone());
 
-        let present = cloud::volume(api, &volume.id).await?;
+        let present = cloud::volume(api, &volume.id.as_str().into()).await?;
         claim.present = Some(volume_facts(&present));
 
         let saved = &self.files.manifest.settings["volumes"][&target.node.name];
         if self.new_volume.is_none() && saved.is_object() {
-            claim.saved = Some(volume_facts(saved));
-            let gib = |volume: &Value| volume["size"].as_u64().unwrap_or(0);
-            target.bytes += gib(&present).saturating_sub(gib(saved)) * GIB;
+            let saved = Volume::decode(saved, 0).map_err(|e| {
+                anyhow!("the backup's record of {} is damaged: {}", target.description, e.reason)
+            })?;
+            claim.saved = Some(volume_facts(&saved));
+            target.bytes += present.size_gib.saturating_sub(saved.size_gib) * GIB;
         }
         Ok(())
     }
@@ -259,7 +258,7 @@ impl<'a> Request<'a> {
         let mut targets = self.selected()?;
         let Some(api) = api else { return Ok(Plan { api: None, targets }) };
 
-        let inventory = Inventory::fetch(api).await?;
+        let inventory = api.inventory().await?;
         let mut is_clouds = false;
         for target in &mut targets {
             is_clouds |= self.resolve(api, &inventory, target).await?;

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use http_core::Answer;
 use s3_core::admin::Admin;
 use s3_core::{
-    Body, CLOUD_SECRET, CloudLink, Gateway, Request, Response, Settings, Shared, Transport, Vault,
+    Body, CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, Gateway, Request, Response, Settings,
+    Shared, SignedText, Transport, Vault,
 };
 use s3_sim::World;
 use s3_store::records::{Bucket, Config};
@@ -22,18 +23,20 @@ pub const SECRET: &str = "a-secret-of-a-user";
 struct Cloud;
 
 impl Transport for Cloud {
-    fn ask<'a>(
-        &'a self,
-        _: &'a CloudLink,
-        _: &'a str,
-        headers: &'a [(&'a str, &'a str)],
-        _: &'a Value,
-    ) -> LocalFuture<'a, std::io::Result<Answer>> {
-        let (project, role) = headers[0].1.split_once(' ').unwrap_or((headers[0].1, "admin"));
-        Box::pin(async move {
-            let token = json!({"project": {"id": project}, "user": {"id": role}, "roles": [{"name": role}]});
-            Ok(Answer::json(200, &json!({"token": token})))
-        })
+    /// It knows no EC2 keys.
+    fn check_signature<'a>(&'a self, _: &'a CloudLink, _: SignedText<'a>) -> LocalFuture<'a, CloudResult> {
+        Box::pin(async { Err(CloudError::Refused(404)) })
+    }
+
+    fn validate_token<'a>(&'a self, _: &'a CloudLink, token: &'a str) -> LocalFuture<'a, CloudResult> {
+        let (project, role) = token.split_once(' ').unwrap_or((token, "admin"));
+        let user = CloudUser {
+            id: role.to_owned(),
+            project: Some(project.to_owned()),
+            roles: vec![role.to_owned()],
+            ..CloudUser::default()
+        };
+        Box::pin(async { Ok(user) })
     }
 }
 

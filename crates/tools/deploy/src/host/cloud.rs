@@ -12,7 +12,6 @@ use deploy_core::erasure::{ErasureCode, data_pool};
 use deploy_core::openid::{self, OpenId};
 use deploy_core::spec::NOVNC;
 use deploy_core::{Daemon, Failure, files};
-use serde_json::json;
 use std::fs::DirBuilder;
 use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
@@ -155,10 +154,8 @@ fn as_admin<T>(
 }
 
 pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> {
-    let body = json!({"agent": {"host": host}});
-    let made = as_admin(at, openrc, async |api| api.ask("POST", "/compute/agents", body).await)?;
-    let secret = made["agent"]["secret"].as_str().context("the host got no secret")?;
-    Ok([(files::agent_secret(host), secret.into())].into())
+    let secret = as_admin(at, openrc, async |api| Ok(api.admit_host(host).await?))?;
+    Ok([(files::agent_secret(host), secret)].into())
 }
 
 /// The package is only unpacked: it would install Node.js and NumPy. A host without a mirror goes on.

@@ -19,13 +19,13 @@ use crate::layout::Layout;
 use crate::monitors;
 use crate::process::{self, PATIENCE};
 use anyhow::{Context, anyhow, ensure};
+use cloud_api::compute::views::ComputeService;
 use cloud_client::Api;
 use deploy::cloud_needs::{OPTIONAL_PACKAGES, compute_packages};
 use deploy::initial::{self, FirstNetworks};
 use runtime::say;
 use runtime::say::Progress;
 use runtime::write_secret;
-use serde_json::json;
 use settings::Hypervisor;
 use std::fs;
 use std::process::Command;
@@ -113,10 +113,9 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
     if !new.is_empty() {
         let api = api.insert(Api::log_in(settings.listen, &layout.dir.join("openrc")).await?);
         for n in new.iter().copied() {
-            let made =
-                api.ask("POST", "/compute/agents", json!({"agent": {"host": host(settings, n)}})).await?;
+            let agent_secret = api.admit_host(&host(settings, n)).await?;
             fs::create_dir_all(layout.home(&agent(n)))?;
-            write_secret(&secret(n), made["agent"]["secret"].as_str().context("the host got no secret")?)?;
+            write_secret(&secret(n), &agent_secret)?;
         }
     }
     for n in 0..settings.host_count() {
@@ -124,8 +123,10 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
         process::start(layout, progress, &daemon, agent_command(layout, settings, n)?)?;
         wait(layout, &daemon, async || tools::listens(&layout.home(&daemon).join("agent.asok"))).await?;
         if let Some(api) = api.as_ref().filter(|_| new.contains(&n)) {
-            let path = format!("/compute/v2.1/os-services?host={}", host(settings, n));
-            let is_up = async || api.get(&path).await.is_ok_and(|s| s["services"][0]["state"] == "up");
+            let is_up = async || {
+                let services = api.list::<ComputeService>(&[("host", &host(settings, n))]).await;
+                services.is_ok_and(|services| services.iter().any(|service| service.state == "up"))
+            };
             wait(layout, &daemon, is_up).await?;
         }
     }

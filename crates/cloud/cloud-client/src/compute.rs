@@ -1,0 +1,163 @@
+//! Calls of the compute service.
+
+use crate::call::{Prepared, escape};
+use crate::resource::path_of;
+use crate::{Api, Call, Query, Resource};
+use cloud_api::compute::actions::{Console, ConsoleOutput, CreateImage, RebootType, ResetTarget};
+use cloud_api::compute::flavors::Flavor;
+use cloud_api::compute::history::ActionSummary;
+use cloud_api::compute::keypairs::{CreatedKeyPair, KeyPairSummary};
+use cloud_api::compute::migrations::Migration;
+use cloud_api::compute::servers::Server;
+use cloud_api::compute::views::{ComputeLimits, ComputeService, Hypervisors, VolumeAttachment};
+use cloud_api::image::views::Image;
+use cloud_api::volume::views::Volume;
+use cloud_api::{Decode, IdOf, Json};
+use http_core::Method;
+use serde_json::json;
+
+/// An action on a server that has no result. Without a host, the scheduler chooses one.
+#[derive(Clone, Copy)]
+#[allow(missing_docs)]
+pub enum ServerAction<'a> {
+    Start,
+    Stop,
+    Reboot(RebootType),
+    Pause,
+    Unpause,
+    Resume,
+    Shelve,
+    Unshelve,
+    Resize(&'a IdOf<Flavor>),
+    ConfirmResize,
+    RevertResize,
+    Migrate { host: Option<&'a str> },
+    LiveMigrate { host: Option<&'a str> },
+    ResetState(ResetTarget),
+}
+
+impl ServerAction<'_> {
+    fn body(self) -> Json {
+        let (name, arguments) = match self {
+            ServerAction::Start => ("os-start", Json::Null),
+            ServerAction::Stop => ("os-stop", Json::Null),
+            ServerAction::Reboot(kind) => ("reboot", json!({"type": kind.as_str()})),
+            ServerAction::Pause => ("pause", Json::Null),
+            ServerAction::Unpause => ("unpause", Json::Null),
+            ServerAction::Resume => ("resume", Json::Null),
+            ServerAction::Shelve => ("shelve", Json::Null),
+            ServerAction::Unshelve => ("unshelve", Json::Null),
+            ServerAction::Resize(flavor) => ("resize", json!({"flavorRef": flavor.as_str()})),
+            ServerAction::ConfirmResize => ("confirmResize", Json::Null),
+            ServerAction::RevertResize => ("revertResize", Json::Null),
+            ServerAction::Migrate { host } => ("migrate", json!({"host": host})),
+            ServerAction::LiveMigrate { host } => {
+                ("os-migrateLive", json!({"host": host, "block_migration": "auto"}))
+            }
+            ServerAction::ResetState(state) => ("os-resetState", json!({"state": state.as_str()})),
+        };
+        json!({name: arguments})
+    }
+}
+
+/// Servers.
+impl Api {
+    fn server_action(&self, id: &IdOf<Server>, body: Json) -> Prepared<'_> {
+        self.prepare(Method::Post, &path_of(id, "/action")).body(body)
+    }
+
+    /// Starts an action.
+    pub fn act_on_server(&self, id: &IdOf<Server>, action: ServerAction<'_>) -> Call<'_, ()> {
+        self.server_action(id, action.body()).returning_nothing()
+    }
+
+    /// Begins to save a server's disks as an image.
+    pub fn create_server_image(&self, id: &IdOf<Server>, image: &CreateImage) -> Call<'_, IdOf<Image>> {
+        let CreateImage { name, metadata } = image;
+        let body = json!({"createImage": {"name": name, "metadata": metadata}});
+        self.server_action(id, body).within("image_id").returning::<IdOf<Image>>()
+    }
+
+    /// The last lines that a guest has written to its serial console.
+    pub fn console_output(&self, id: &IdOf<Server>, lines: u32) -> Call<'_, ConsoleOutput> {
+        self.server_action(id, json!({"os-getConsoleOutput": {"length": lines}})).returning::<ConsoleOutput>()
+    }
+
+    /// Opens a server's screen for a browser.
+    pub fn open_vnc_console(&self, id: &IdOf<Server>) -> Call<'_, Console> {
+        self.prepare(Method::Post, &path_of(id, "/remote-consoles"))
+            .body(json!({"remote_console": {"protocol": "vnc", "type": "novnc"}}))
+            .within("remote_console")
+            .returning::<Console>()
+    }
+
+    /// The newest actions on a server.
+    pub fn server_history(&self, id: &IdOf<Server>, limit: usize) -> Call<'_, Vec<ActionSummary>> {
+        let call = self.prepare(Method::Get, &path_of(id, &format!("/os-instance-actions?limit={limit}")));
+        call.within("instanceActions").returning::<Vec<ActionSummary>>()
+    }
+
+    /// A server's volumes.
+    pub fn volume_attachments(&self, id: &IdOf<Server>) -> Call<'_, Vec<VolumeAttachment>> {
+        let call = self.prepare(Method::Get, &path_of(id, "/os-volume_attachments"));
+        call.within("volumeAttachments").returning::<Vec<VolumeAttachment>>()
+    }
+
+    /// Gives a server a volume.
+    pub fn attach_volume(&self, id: &IdOf<Server>, volume: &IdOf<Volume>) -> Call<'_, ()> {
+        self.prepare(Method::Post, &path_of(id, "/os-volume_attachments"))
+            .body(json!({"volumeAttachment": {"volumeId": volume.as_str()}}))
+            .returning_nothing()
+    }
+
+    /// Takes it away.
+    pub fn detach_volume(&self, id: &IdOf<Server>, volume: &IdOf<Volume>) -> Call<'_, ()> {
+        let path = path_of(id, &format!("/os-volume_attachments/{}", escape(volume)));
+        self.prepare(Method::Delete, &path).returning_nothing()
+    }
+
+    /// Stores a public key. Without one, the cloud makes a pair and returns its private key.
+    pub fn create_key_pair(&self, name: &str, public_key: Option<&str>) -> Call<'_, CreatedKeyPair> {
+        let fields = match public_key {
+            Some(public_key) => json!({"name": name, "public_key": public_key}),
+            None => json!({"name": name}),
+        };
+        KeyPairSummary::COLLECTION.create(self, fields).returning::<CreatedKeyPair>()
+    }
+
+    /// The use and the limits of the session's project.
+    pub fn compute_limits(&self) -> Call<'_, ComputeLimits> {
+        self.prepare(Method::Get, "/compute/v2.1/limits")
+            .within("limits")
+            .decoded_by(|json, minor| ComputeLimits::field(json, "absolute", minor))
+    }
+}
+
+/// Hosts.
+impl Api {
+    /// One page of the hosts that a query finds.
+    pub fn hypervisors(&self, query: Query<'_>) -> Call<'_, Hypervisors> {
+        self.prepare(Method::Get, "/compute/v2.1/os-hypervisors/detail")
+            .query(query)
+            .returning::<Hypervisors>()
+    }
+
+    /// The migrations that a query finds, the newest first.
+    pub fn migrations(&self, query: Query<'_>) -> Call<'_, Vec<Migration>> {
+        let call = self.prepare(Method::Get, "/compute/v2.1/os-migrations").query(query);
+        call.within("migrations").returning::<Vec<Migration>>()
+    }
+
+    /// Lets a host get new servers.
+    pub fn enable_host(&self, service: &IdOf<ComputeService>) -> Call<'_, ()> {
+        self.prepare(Method::Put, &path_of(service, ""))
+            .body(json!({"status": "enabled"}))
+            .returning_nothing()
+    }
+
+    /// Keeps new servers from a host.
+    pub fn disable_host(&self, service: &IdOf<ComputeService>, reason: &str) -> Call<'_, ()> {
+        let body = json!({"status": "disabled", "disabled_reason": reason});
+        self.prepare(Method::Put, &path_of(service, "")).body(body).returning_nothing()
+    }
+}

@@ -1,0 +1,98 @@
+//! [`Login`]: an operator's `openrc`.
+
+use crate::{Api, Auth, LocalFuture, Named, connect};
+use anyhow::{Context, anyhow, ensure};
+use bytes::Bytes;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use tls::client_files::{FINGERPRINT_VARIABLE, variable};
+use tls_core::OFFER_HEADER;
+
+/// An `openrc`.
+pub struct Login {
+    path: PathBuf,
+    text: String,
+}
+
+impl Login {
+    /// Reads it.
+    pub fn read(path: &Path) -> anyhow::Result<Login> {
+        let text =
+            std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        Ok(Login { path: path.to_owned(), text })
+    }
+
+    fn need(&self, name: &str) -> anyhow::Result<&str> {
+        variable(&self.text, name).with_context(|| format!("{} exports no {name}", self.path.display()))
+    }
+
+    /// True if its URL begins with `https`.
+    pub fn is_tls(&self) -> bool {
+        self.need("OS_AUTH_URL").is_ok_and(|url| url.starts_with("https://"))
+    }
+
+    /// The host of its URL, without brackets, and `HOST:PORT`.
+    pub fn server(&self) -> anyhow::Result<(&str, &str)> {
+        let url = self.need("OS_AUTH_URL")?;
+        let authority = url.split('/').nth(2).unwrap_or_default();
+        let host = authority.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
+        let (host, _) = host.with_context(|| format!("OS_AUTH_URL={url} names no host and port"))?;
+        Ok((host.trim_matches(['[', ']']), authority))
+    }
+
+    /// The fingerprint of the cloud's CA, if it has TLS.
+    pub fn ca(&self) -> Option<&str> {
+        self.need(FINGERPRINT_VARIABLE).ok().filter(|_| self.is_tls())
+    }
+
+    /// The URL of the cloud's web page.
+    pub fn dashboard(&self) -> anyhow::Result<String> {
+        Ok(format!("http{}://{}/dashboard/", if self.is_tls() { "s" } else { "" }, self.server()?.1))
+    }
+
+    /// Logs in at its URL.
+    pub async fn open(&self) -> anyhow::Result<Api> {
+        self.open_at(self.server()?.1).await
+    }
+
+    /// Its user, password and project.
+    pub fn auth(&self) -> anyhow::Result<Auth> {
+        let named = |name, domain| {
+            let name = variable(&self.text, name).unwrap_or("admin");
+            Named::InDomain(name, variable(&self.text, domain).unwrap_or("Default"))
+        };
+
+        let user = named("OS_USERNAME", "OS_USER_DOMAIN_NAME");
+        let project = named("OS_PROJECT_NAME", "OS_PROJECT_DOMAIN_NAME");
+        Ok(Auth::password(user, self.need("OS_PASSWORD")?).scoped_to(project))
+    }
+
+    fn open_at<'a>(&'a self, server: &'a str) -> LocalFuture<'a, anyhow::Result<Api>> {
+        Box::pin(async move {
+            let file = self.path.display();
+            let remedy = "take the openrc and ca.pem from the first member's folder";
+
+            let mut client = connect(server, None, Api::TIMEOUT)?;
+            if self.is_tls() {
+                let ca = self.need(FINGERPRINT_VARIABLE).context(remedy)?.parse();
+                client = client.pinned(ca.map_err(|e| anyhow!("{file}: {e}"))?);
+            } else {
+                // A cloud that refuses plain HTTP shall not be sent the password by it.
+                let probe = client.ask("GET", "/identity/v3", &[], Bytes::new()).await;
+                let probe = probe.with_context(|| format!("the cloud does not answer at {server}"))?;
+                let is_refused = probe.status == 400 && probe.header(OFFER_HEADER).is_some();
+                ensure!(!is_refused, "the cloud requires TLS, and {file} is older: {remedy}");
+            }
+
+            Api::open(Rc::new(client), self.auth()?).await.with_context(|| format!("no login by {file}"))
+        })
+    }
+}
+
+impl Api {
+    /// Logs in at this address, with the password and the CA of an `openrc`.
+    pub async fn log_in(at: SocketAddr, openrc: &Path) -> anyhow::Result<Api> {
+        Login::read(openrc)?.open_at(&at.to_string()).await
+    }
+}

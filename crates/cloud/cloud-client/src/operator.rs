@@ -1,0 +1,134 @@
+//! loligo's own calls for operators and the steward.
+
+use crate::call::{Prepared, escape};
+use crate::{Api, Call, Error, LocalFuture};
+use bytes::Bytes;
+use cloud_api::compute::operator::{
+    BeginRestore, Drain, Frozen, Health, Inventory, Restore, SwapDrafts, Usage,
+};
+use cloud_api::compute::servers::Server;
+use cloud_api::{Decode, IdOf, Invalid};
+use http_core::Method;
+use levels::Status;
+use serde_json::json;
+
+const RESTORES: &str = "/compute/operator/restores";
+
+fn returning_restore(call: Prepared<'_>) -> Call<'_, Restore> {
+    call.within("restore").returning::<Restore>()
+}
+
+impl Api {
+    /// The cloud's format level, and who lags.
+    pub fn format_level(&self) -> Call<'_, Status> {
+        self.prepare(Method::Get, "/compute/format-level").within("format_level").decoded_by(|json, _| {
+            serde_json::from_value(json.clone()).map_err(|e| Invalid::new(json, e.to_string()))
+        })
+    }
+
+    /// Finalizes the cloud's upgrade.
+    pub async fn finalize(&self) -> anyhow::Result<Status> {
+        self.format_level().await?.check()?;
+        self.prepare(Method::Post, "/compute/format-level/finalize")
+            .body(json!({}))
+            .returning_nothing()
+            .await?;
+        Ok(self.format_level().await?)
+    }
+
+    /// Refused unless the session may see the operator's pages.
+    pub fn check_operator(&self) -> Call<'_, ()> {
+        self.prepare(Method::Get, "/compute/operator").returning_nothing()
+    }
+
+    /// What is wrong with members, hosts and backends.
+    pub fn health(&self) -> Call<'_, Health> {
+        self.prepare(Method::Get, "/compute/operator/health").returning::<Health>()
+    }
+
+    /// Lets a host in, and returns the secret for its agent. An earlier secret ends.
+    pub fn admit_host(&self, host: &str) -> Call<'_, String> {
+        self.prepare(Method::Post, "/compute/agents")
+            .body(json!({"agent": {"host": host}}))
+            .within("agent")
+            .decoded_by(|json, minor| String::field(json, "secret", minor))
+    }
+
+    /// Disables a host, and moves its servers away.
+    pub fn drain_host(&self, host: &str) -> Call<'_, Drain> {
+        self.prepare(Method::Post, &format!("/compute/hosts/{}/drain", escape(host))).returning::<Drain>()
+    }
+
+    /// Removes a member of the cloud for good.
+    pub fn remove_member(&self, name: &str) -> Call<'_, ()> {
+        self.prepare(Method::Delete, &format!("/compute/operator/members/{}", escape(name)))
+            .returning_nothing()
+    }
+
+    /// What a server has used in the last seconds.
+    pub fn server_usage(&self, id: &IdOf<Server>, seconds: u32) -> Call<'_, Usage> {
+        let path = format!("/compute/servers/{}/usage?seconds={seconds}", escape(id));
+        self.prepare(Method::Get, &path).returning::<Usage>()
+    }
+}
+
+/// Backups and restores.
+impl Api {
+    /// Where the cloud's records say that its data is.
+    pub fn inventory(&self) -> Call<'_, Inventory> {
+        self.prepare(Method::Get, "/compute/operator/disks").returning::<Inventory>()
+    }
+
+    /// All records of the cloud, encrypted.
+    pub fn records(&self) -> LocalFuture<'_, Result<Bytes, Error>> {
+        let call = self.prepare(Method::Get, "/compute/operator/records");
+        Box::pin(async move { Ok(call.accept(call.send().await?)?.body) })
+    }
+
+    fn guest_action(&self, id: &IdOf<Server>, action: &str) -> Call<'_, Frozen> {
+        let path = format!("/compute/operator/servers/{}/{action}", escape(id));
+        self.prepare(Method::Post, &path).body(json!({})).returning::<Frozen>()
+    }
+
+    /// Freezes a guest's file systems.
+    pub fn freeze(&self, id: &IdOf<Server>) -> Call<'_, Frozen> {
+        self.guest_action(id, "freeze")
+    }
+
+    /// Thaws them.
+    pub fn thaw(&self, id: &IdOf<Server>) -> Call<'_, Frozen> {
+        self.guest_action(id, "thaw")
+    }
+
+    fn of_restore(&self, method: Method, id: &IdOf<Restore>, below: &str) -> Prepared<'_> {
+        self.prepare(method, &format!("{RESTORES}/{}{below}", escape(id)))
+    }
+
+    /// Has the cloud hold some disks for a restore. It needs format level 4.
+    pub fn begin_restore(&self, request: &BeginRestore) -> Call<'_, Restore> {
+        let BeginRestore { name, disks, servers, dry_run } = request;
+        let body = json!({"name": name, "disks": disks, "servers": servers, "dry_run": dry_run});
+        returning_restore(self.prepare(Method::Post, RESTORES).body(body))
+    }
+
+    /// How far a restore is.
+    pub fn show_restore(&self, id: &IdOf<Restore>) -> Call<'_, Restore> {
+        returning_restore(self.of_restore(Method::Get, id, ""))
+    }
+
+    /// Renews its lease.
+    pub fn renew_restore(&self, id: &IdOf<Restore>) -> Call<'_, Restore> {
+        returning_restore(self.of_restore(Method::Post, id, "/renew"))
+    }
+
+    /// Has the cloud begin to swap its drafts in.
+    pub fn swap_drafts(&self, id: &IdOf<Restore>, request: &SwapDrafts) -> Call<'_, Restore> {
+        let SwapDrafts { draft_ids } = request;
+        returning_restore(self.of_restore(Method::Post, id, "/swap").body(json!({"draft_ids": draft_ids})))
+    }
+
+    /// Ends it, unless it has ended.
+    pub fn cancel_restore(&self, id: &IdOf<Restore>) -> Call<'_, Restore> {
+        returning_restore(self.of_restore(Method::Delete, id, ""))
+    }
+}

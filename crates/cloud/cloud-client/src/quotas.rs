@@ -1,0 +1,93 @@
+//! A project's quotas, which three services keep in nearly the same form.
+
+use crate::call::escape;
+use crate::{Api, Call};
+use cloud_api::identity::views::Project;
+use cloud_api::network::quotas::Usage;
+use cloud_api::{Decode, IdOf, Invalid, Json, Minor};
+use http_core::Method;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// A service that keeps quotas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum QuotaService {
+    Compute,
+    Volume,
+    Network,
+}
+
+impl QuotaService {
+    fn path(self, project: &IdOf<Project>) -> String {
+        let collection = match self {
+            QuotaService::Compute => "/compute/v2.1/os-quota-sets",
+            QuotaService::Volume => "/volume/v3/{project}/os-quota-sets",
+            QuotaService::Network => "/network/v2.0/quotas",
+        };
+        format!("{collection}/{}", escape(project))
+    }
+
+    /// Follows the path to get limits with their use.
+    fn details(self) -> &'static str {
+        match self {
+            QuotaService::Compute => "/detail",
+            QuotaService::Volume => "?usage=true",
+            QuotaService::Network => "/details",
+        }
+    }
+
+    fn envelope(self) -> &'static str {
+        if self == QuotaService::Network { "quota" } else { "quota_set" }
+    }
+}
+
+/// Compute and volume say `in_use`, and put the project's id among the quotas.
+fn decode_quota_set(json: &Json, minor: Minor) -> Result<BTreeMap<String, Usage>, Invalid> {
+    let mut quotas = BTreeMap::new();
+    for (name, quota) in BTreeMap::<String, Json>::decode(json, minor)? {
+        if quota.is_object() {
+            let usage = Usage {
+                limit: i64::field(&quota, "limit", minor)?,
+                used: i64::field(&quota, "in_use", minor)?,
+                reserved: i64::field(&quota, "reserved", minor)?,
+            };
+            quotas.insert(name, usage);
+        }
+    }
+    Ok(quotas)
+}
+
+impl Api {
+    /// A project's limits and their use, by the service's names for them. A limit of -1 is none.
+    pub fn quotas(
+        &self,
+        service: QuotaService,
+        project: &IdOf<Project>,
+    ) -> Call<'_, BTreeMap<String, Usage>> {
+        let call = self.prepare(Method::Get, &(service.path(project) + service.details()));
+        let call = call.within(service.envelope());
+
+        match service {
+            QuotaService::Network => call.returning::<BTreeMap<String, Usage>>(),
+            QuotaService::Compute | QuotaService::Volume => call.decoded_by(decode_quota_set),
+        }
+    }
+
+    /// Sets some of a project's limits.
+    pub fn set_quotas(
+        &self,
+        service: QuotaService,
+        project: &IdOf<Project>,
+        limits: &BTreeMap<&str, i64>,
+    ) -> Call<'_, ()> {
+        let body = json!({service.envelope(): limits});
+        self.prepare(Method::Put, &service.path(project)).body(body).returning_nothing()
+    }
+
+    /// Sets limits of the compute service for all projects that have none of their own.
+    pub fn set_default_compute_quotas(&self, limits: &BTreeMap<&str, i64>) -> Call<'_, ()> {
+        let body = json!({"quota_class_set": limits});
+        self.prepare(Method::Put, "/compute/v2.1/os-quota-class-sets/default").body(body).returning_nothing()
+    }
+}

@@ -1,0 +1,5 @@
+//! The client against a cloud that answers from a script.
+
+mod calls;
+mod script;
+mod sessions;
