@@ -1,11 +1,13 @@
 //! [`Host`]: an agent as the cloud sees it. Of its desired state it keeps only the generations, and all that
 //! is wanted is true at once.
 
-use super::api::{Api, JSON};
-use anyhow::Context;
+use super::admin::Admin;
+use anyhow::ensure;
+use cloud_client::{Api, Method, Request};
 use host_state::sync::{HEARTBEAT_INTERVAL, SyncRequest, SyncResponse};
 use host_state::{Facts, Seen, Told};
-use serde_json::json;
+use http_core::Answer;
+use levels::{CloudLevel, Level};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -51,10 +53,9 @@ struct Applied {
 }
 
 impl Host {
-    pub async fn register(admin: &Api, number: usize, counters: Rc<Counters>) -> anyhow::Result<Host> {
+    pub async fn register(admin: &Admin, number: usize, counters: Rc<Counters>) -> anyhow::Result<Host> {
         let name = format!("host-{number}");
-        let made = admin.call("POST", "/compute/agents", json!({"agent": {"host": name}})).await?;
-        let api = admin.with_token(made["agent"]["secret"].as_str().context("no secret")?);
+        let api = admin.admit(&name).await?;
         let host = Host { api, path: format!("/compute/agents/{name}"), counters };
         // Only plans name the address. Nothing is sent to it.
         let address = Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 1).to_bits() + number as u32).to_string();
@@ -69,8 +70,19 @@ impl Host {
         Ok(host)
     }
 
+    /// A request of the agents' own protocol, whose types are those of `host-state`.
+    async fn post(&self, route: &str, body: Vec<u8>) -> anyhow::Result<Answer> {
+        let path = format!("{}/{route}", self.path);
+        let request = Request { body: body.into(), ..Request::new(Method::Post, path) };
+        let response =
+            self.api.send(request.with_header(levels::HEADER, &CloudLevel::NEWEST.to_string())).await?;
+
+        ensure!(response.status < 400, "{}/{route}: {}", self.path, String::from_utf8_lossy(&response.body));
+        Ok(response)
+    }
+
     async fn report(&self, told: &Told) -> anyhow::Result<()> {
-        self.api.send("POST", &format!("{}/told", self.path), JSON, serde_json::to_vec(told)?).await.map(drop)
+        self.post("told", serde_json::to_vec(told)?).await.map(drop)
     }
 
     /// Polls, and sends heartbeats, for ever.
@@ -100,7 +112,7 @@ impl Host {
 
     async fn poll(&self, applied: &mut Applied) -> anyhow::Result<()> {
         let body = serde_json::to_vec(&applied.request)?;
-        let answer = self.api.send("POST", &format!("{}/sync", self.path), JSON, body).await?;
+        let answer = self.post("sync", body).await?;
         if answer.status == 304 {
             return Ok(());
         }

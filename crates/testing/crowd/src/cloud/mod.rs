@@ -6,11 +6,14 @@
 //! - `{"do": "singles"}`: the rest of that project's servers, one after the other.
 //! - `{"do": "pages"}`: times of some lists.
 
-mod api;
+mod admin;
 mod host;
 
+use admin::{Admin, Project, SERVERS_PER_PROJECT};
 use anyhow::{Context, bail, ensure};
-use api::{Api, Project, SERVERS_PER_PROJECT};
+use cloud_api::compute::servers::Server;
+use cloud_api::network::ports::Port;
+use cloud_client::{Api, Query, Resource};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use host::{Counters, Host};
 use serde_json::{Value, json};
@@ -34,7 +37,7 @@ const BRIEFLY_QUIET: Duration = Duration::from_millis(50);
 const LOOK: Duration = Duration::from_millis(2);
 
 struct Crowd {
-    admin: Api,
+    admin: Admin,
     counters: Rc<Counters>,
     projects: usize,
     servers: usize,
@@ -43,7 +46,7 @@ struct Crowd {
 
 /// Reads, does, answers. `openrc` is the administrator's.
 pub async fn serve(openrc: String) -> anyhow::Result<()> {
-    let admin = Api::log_in(&openrc).await?;
+    let admin = Admin::log_in(&openrc).await?;
     let mut crowd = Crowd { admin, counters: Rc::default(), projects: 0, servers: 0, last: None };
     crate::control::answer_lines(async |order| crowd.obey(order).await).await
 }
@@ -57,6 +60,26 @@ async fn timed<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Resu
 fn median(mut times: Vec<f64>) -> f64 {
     times.sort_by(f64::total_cmp);
     times[times.len() / 2]
+}
+
+/// The median time of a page of 100 resources: the first, or one from the middle of the list.
+async fn page_time<R: Resource>(api: &Api, filter: Query<'_>, is_first: bool) -> anyhow::Result<f64> {
+    let mut query = [filter, &[("limit", "100")]].concat();
+    let marker;
+    if !is_first {
+        marker = api.list::<R>(&query).await?.get(50).context("a short page")?.id();
+        query.push(("marker", marker.as_str()));
+    }
+
+    let list = api.list::<R>(&query);
+    let mut times = Vec::new();
+    for _ in 0..SAMPLES {
+        let start = Instant::now();
+        let response = list.send().await?;
+        times.push(start.elapsed().as_secs_f64() * 1000.0);
+        ensure!(list.read(response)?.len() == 100, "{}: a short page", list.request());
+    }
+    Ok(median(times))
 }
 
 /// Waits until a counter has reached a number.
@@ -149,32 +172,17 @@ impl Crowd {
     }
 
     async fn pages(&self) -> anyhow::Result<Value> {
-        const SERVERS: &str = "/compute/v2.1/servers";
-        let (admin, project) = (&self.admin, self.last.as_ref().context("no batch came before")?);
-        let unready =
-            admin.get(&format!("{SERVERS}?all_tenants=1&status=BUILD&status=ERROR&limit=1")).await?;
-        ensure!(unready["servers"] == json!([]), "a server is not active: {unready}");
-        let mut answer = json!({});
-        for (figure, api, name, path) in [
-            ("project_ms", &project.api, "servers", format!("{SERVERS}/detail?")),
-            ("all_ms", admin, "servers", format!("{SERVERS}/detail?all_tenants=1&")),
-            ("ports_ms", admin, "ports", "/network/v2.0/ports?".to_owned()),
-        ] {
-            let mut path = path + "limit=100";
-            if figure != "project_ms" {
-                let first = api.get(&path).await?;
-                path += &format!("&marker={}", first[name][50]["id"].as_str().context("a short page")?);
-            }
-            ensure!(
-                api.get(&path).await?[name].as_array().map(Vec::len) == Some(100),
-                "{path}: a short page"
-            );
-            let mut times = Vec::new();
-            for _ in 0..SAMPLES {
-                times.push(timed(api.send("GET", &path, api::JSON, Vec::new())).await?);
-            }
-            answer[figure] = median(times).into();
+        let admin = &self.admin.api;
+        let project = self.last.as_ref().context("no batch came before")?;
+
+        let unready = [("all_tenants", "1"), ("status", "BUILD"), ("status", "ERROR"), ("limit", "1")];
+        if let Some(server) = admin.list::<Server>(&unready).await?.first() {
+            bail!("server {} is {}", server.id, server.status.as_str());
         }
-        Ok(answer)
+
+        let project_ms = page_time::<Server>(&project.api, &[], true).await?;
+        let all_ms = page_time::<Server>(admin, &[("all_tenants", "1")], false).await?;
+        let ports_ms = page_time::<Port>(admin, &[], false).await?;
+        Ok(json!({"project_ms": project_ms, "all_ms": all_ms, "ports_ms": ports_ms}))
     }
 }
