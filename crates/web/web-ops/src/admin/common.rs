@@ -1,9 +1,10 @@
 //! What the pages of hosts, users and projects share.
 
-use http_core::{Fault, Method};
+use cloud_api::identity::views::Domain;
+use http_core::Fault;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use web::cloud::{Json, Session, no_page, submit};
+use web::cloud::{Session, no_page, submit};
 use web::format::escape;
 use web::{Action, Cell, Field, Form, Page, Response, Tone, Visit};
 
@@ -14,23 +15,10 @@ pub fn below(list: &str, id: &str) -> String {
     format!("{list}/{}", escape(id))
 }
 
-/// A link to a resource of identity.
-pub fn link(list: &str, resource: &Value) -> Cell {
-    Cell::link(resource.text("name"), below(list, resource.text("id")))
-}
-
-pub fn enabled(resource: &Value) -> Cell {
-    if resource["enabled"] == true {
-        Cell::badge("Enabled", Tone::Ok)
-    } else {
-        Cell::badge("Disabled", Tone::Idle)
-    }
-}
-
-/// Names by id, of all resources of one of identity's lists.
-pub async fn names(session: &Session, list: &str) -> Result<BTreeMap<String, String>, Fault> {
-    let all = session.get(&format!("/identity/v3/{list}")).await?;
-    Ok(all.items(list).iter().map(|one| (one.text("id").to_owned(), one.text("name").to_owned())).collect())
+/// The names of all domains, by their ids.
+pub async fn domain_names(session: &Session) -> Result<BTreeMap<String, String>, Fault> {
+    let domains = session.api.list::<Domain>(&[]).await?;
+    Ok(domains.into_iter().map(|domain| (domain.id.to_string(), domain.name)).collect())
 }
 
 /// A choice among resources, in the order of their names.
@@ -41,83 +29,80 @@ pub fn select(name: &'static str, label: &'static str, all: BTreeMap<String, Str
 }
 
 /// A user or a project.
-pub struct Resource {
+pub trait Managed: cloud_client::Resource {
     /// `user` or `project`.
-    pub noun: &'static str,
+    const NOUN: &str;
     /// The URL of its list.
-    pub list: &'static str,
-    pub value: Value,
-}
+    const LIST: &str;
 
-impl Resource {
-    pub async fn get(
-        session: &Session,
-        noun: &'static str,
-        list: &'static str,
-        id: &str,
-    ) -> Result<Resource, Fault> {
-        let value = session.get(&format!("/identity/v3/{noun}s/{}", escape(id))).await?[noun].take();
-        Ok(Resource { noun, list, value })
+    fn name(&self) -> &str;
+    fn is_enabled(&self) -> bool;
+
+    fn url(&self) -> String {
+        below(Self::LIST, &self.id())
     }
-    pub fn id(&self) -> &str {
-        self.value.text("id")
+
+    fn link(&self) -> Cell {
+        Cell::link(self.name(), self.url())
     }
-    pub fn name(&self) -> &str {
-        self.value.text("name")
-    }
-    pub fn url(&self) -> String {
-        below(self.list, self.id())
-    }
-    fn path(&self) -> String {
-        format!("/identity/v3/{}s/{}", self.noun, escape(self.id()))
+
+    fn state(&self) -> Cell {
+        if self.is_enabled() { Cell::badge("Enabled", Tone::Ok) } else { Cell::badge("Disabled", Tone::Idle) }
     }
 
     /// A page below its own.
-    pub fn subpage(&self, title: &str) -> Page {
+    fn subpage(&self, title: &str) -> Page {
         Page::new(title).under(self.name(), self.url())
     }
 
-    /// Changes some fields, and gives its URL.
-    pub async fn update(&self, session: &Session, fields: Value) -> Result<String, Fault> {
-        session.send(Method::Patch, &self.path(), json!({self.noun: fields})).await.map(|_| self.url())
-    }
-
-    /// The buttons for [`Resource::act`].
-    pub fn actions(&self) -> [Action; 2] {
-        let switch = match self.value["enabled"] == true {
+    /// The buttons for [`act`].
+    fn actions(&self) -> [Action; 2] {
+        let switch = match self.is_enabled() {
             true => Action::link("Disable", self.url() + "/disable"),
             false => Action::post("Enable", self.url() + "/enable"),
         };
         [switch, Action::link("Delete", self.url() + "/delete").danger()]
     }
+}
 
-    /// Enables, disables or deletes it. `loss` says what a deletion does.
-    pub async fn act(&self, session: &Session, visit: &Visit, action: &str, loss: &str) -> Outcome {
-        let ask = |verb: &str, effect: &str| {
-            let question = format!("{verb} this {}? {effect}", self.noun);
-            Form::new(visit, verb, [])
-                .confirm(question, vec![Cell::text(self.name())])
-                .danger()
-                .cancel(self.url())
-        };
-        match action {
-            "enable" if visit.is_post() => {
-                self.update(session, json!({"enabled": true})).await.map(Response::Redirect)
-            }
-            "disable" => {
-                let disable = async |_: &Form| self.update(session, json!({"enabled": false})).await;
-                submit(self.subpage("Disable"), ask("Disable", "Its tokens end at once."), disable).await
-            }
-            "delete" => {
-                let delete = async |_: &Form| {
-                    session
-                        .send(Method::Delete, &self.path(), Value::Null)
-                        .await
-                        .map(|_| self.list.to_owned())
-                };
-                submit(self.subpage("Delete"), ask("Delete", loss), delete).await
-            }
-            _ => Err(no_page()),
+/// Changes some fields of a user or a project, and gives its URL.
+pub async fn update<R: Managed>(session: &Session, resource: &R, fields: Value) -> Result<String, Fault> {
+    session.api.update(&resource.id(), fields).await?;
+    Ok(resource.url())
+}
+
+/// Enables, disables or deletes a user or a project. `loss` says what a deletion does.
+pub async fn act<R: Managed>(
+    session: &Session,
+    visit: &Visit,
+    resource: &R,
+    action: &str,
+    loss: &str,
+) -> Outcome {
+    let confirmation = |verb: &str, effect: &str| {
+        let question = format!("{verb} this {}? {effect}", R::NOUN);
+        Form::new(visit, verb, [])
+            .confirm(question, vec![Cell::text(resource.name())])
+            .danger()
+            .cancel(resource.url())
+    };
+
+    match action {
+        "enable" if visit.is_post() => {
+            update(session, resource, json!({"enabled": true})).await.map(Response::Redirect)
         }
+        "disable" => {
+            let form = confirmation("Disable", "Its tokens end at once.");
+            let disable = async |_: &Form| update(session, resource, json!({"enabled": false})).await;
+            submit(resource.subpage("Disable"), form, disable).await
+        }
+        "delete" => {
+            submit(resource.subpage("Delete"), confirmation("Delete", loss), async |_| {
+                session.api.delete(&resource.id()).await?;
+                Ok(R::LIST.to_owned())
+            })
+            .await
+        }
+        _ => Err(no_page()),
     }
 }

@@ -4,11 +4,12 @@ use super::common::{Outcome, below};
 use crate::storage::cluster::usage;
 use crate::storage::servers::{host_link, server_link, storage_of};
 use crate::storage::{self, Cluster};
-use http_core::{Fault, Method};
-use observer::Server;
-use serde_json::{Value, json};
-use web::cloud::{Json, Session, no_page, status, submit};
-use web::format::{self, escape};
+use cloud_api::compute::servers::{Server, ServerStatus};
+use cloud_api::compute::views::Hypervisor;
+use cloud_client::{Resource, ServerAction};
+use http_core::Fault;
+use web::cloud::{Session, no_page, server_status, submit};
+use web::format;
 use web::{Action, Block, Cell, Column, Field, Form, Live, Page, Response, Row, Section, Table, Tone, Visit};
 
 pub const URL: &str = "/dashboard/admin/hosts";
@@ -16,28 +17,28 @@ const SERVERS_URL: &str = "/dashboard/admin/servers";
 const MIGRATIONS_MAX: usize = 10;
 
 /// All hypervisors, or those with a pattern in their names.
-async fn hypervisors(session: &Session, pattern: Option<&str>) -> Result<Vec<Value>, Fault> {
-    let filter =
-        pattern.map(|name| format!("hypervisor_hostname_pattern={}", escape(name))).unwrap_or_default();
-    let (mut all, mut query) = (Vec::new(), filter.clone());
+async fn hypervisors(session: &Session, pattern: Option<&str>) -> Result<Vec<Hypervisor>, Fault> {
+    let mut all = Vec::<Hypervisor>::new();
     loop {
-        let page = session.get(&format!("/compute/v2.1/os-hypervisors/detail?{query}")).await?;
-        all.extend_from_slice(page.items("hypervisors"));
-        match page.items("hypervisors").last().filter(|_| !page.items("hypervisors_links").is_empty()) {
-            Some(last) => query = format!("marker={}&{filter}", escape(last.text("id"))),
-            None => return Ok(all),
+        let marker = all.last().map(|last| ("marker", last.id.as_str()));
+        let filter = pattern.map(|name| ("hypervisor_hostname_pattern", name));
+        let page = session.api.hypervisors(&Vec::from_iter(marker.into_iter().chain(filter))).await?;
+
+        let is_last = page.hypervisors.is_empty() || page.hypervisors_links.is_empty();
+        all.extend(page.hypervisors);
+        if is_last {
+            return Ok(all);
         }
     }
 }
 
-async fn hypervisor(session: &Session, name: &str) -> Result<Value, Fault> {
-    let found =
-        hypervisors(session, Some(name)).await?.into_iter().find(|host| host["hypervisor_hostname"] == name);
+async fn hypervisor(session: &Session, name: &str) -> Result<Hypervisor, Fault> {
+    let found = hypervisors(session, Some(name)).await?.into_iter().find(|host| host.name == name);
     found.ok_or_else(|| Fault::not_found(format!("There is no host {name}.")))
 }
 
-fn state(host: &Value) -> Cell {
-    match (host.text("state"), host.text("status")) {
+fn state(host: &Hypervisor) -> Cell {
+    match (host.state.as_str(), host.status.as_str()) {
         ("up", "enabled") => Cell::badge("Up", Tone::Ok),
         ("up", _) => Cell::badge("Disabled", Tone::Warn),
         _ => Cell::badge("Down", Tone::Bad),
@@ -45,37 +46,38 @@ fn state(host: &Value) -> Cell {
 }
 
 /// Servers, vCPUs and memory.
-fn load(host: &Value) -> [Cell; 3] {
-    let n = |key: &str| host[key].as_u64().unwrap_or(0);
+fn load(host: &Hypervisor) -> [Cell; 3] {
     // Processors are shared, so more vCPUs than those are no shortage.
-    let vcpus = Cell::Number(format!("{} on {} processors", n("vcpus_used"), n("vcpus")), n("vcpus_used"));
-    [
-        Cell::number(n("running_vms")),
-        vcpus,
-        usage(n("memory_mb_used") << 20, n("memory_mb") << 20, format::bytes),
-    ]
+    let vcpus = Cell::Number(format!("{} on {} processors", host.vcpus_used, host.vcpus), host.vcpus_used);
+    let memory = usage(host.memory_mib_used << 20, host.memory_mib << 20, format::bytes);
+    [Cell::number(host.running_vms), vcpus, memory]
 }
 
-/// The newest migrations that a query finds.
-async fn migrations(session: &Session, query: &str) -> Result<Section, Fault> {
-    let all = session.get(&format!("/compute/v2.1/os-migrations?limit={MIGRATIONS_MAX}&{query}")).await?;
+/// The newest migrations: of all, or those that a filter finds.
+async fn migrations(session: &Session, filter: Option<(&str, &str)>) -> Result<Section, Fault> {
+    let limit = MIGRATIONS_MAX.to_string();
+    let mut query = vec![("limit", limit.as_str())];
+    query.extend(filter);
+
     let mut rows = Vec::new();
-    for migration in all.items("migrations") {
-        let (id, status) = (migration.text("instance_uuid"), migration.text("status"));
-        let server = session.get(&format!("/compute/v2.1/servers/{}", escape(id))).await;
-        let tone = match status {
+    for migration in session.api.migrations(&query).await? {
+        let id = migration.instance_uuid.as_str();
+        let server = session.api.show::<Server>(&id.into()).await;
+
+        let summary = &migration.summary;
+        let tone = match summary.status.as_str() {
             "completed" | "confirmed" | "done" => Tone::Ok,
             "failed" | "error" => Tone::Bad,
             "cancelled" | "reverted" | "finished" => Tone::Idle,
             _ => Tone::Busy,
         };
         let cells = [
-            server.map_or(Cell::code(id), |found| server_link(id, found["server"].text("name"))),
-            Cell::badge(format::words(status), tone),
-            Cell::text(format::words(migration.text("migration_type"))),
-            host_link(migration["source_compute"].as_str()),
-            host_link(migration["dest_compute"].as_str()),
-            Cell::time(migration.text("created_at")),
+            server.map_or(Cell::code(id), |server| server_link(id, &server.name)),
+            Cell::badge(format::words(&summary.status), tone),
+            Cell::text(format::words(&migration.migration_type)),
+            host_link(summary.source_compute.as_deref()),
+            host_link(summary.dest_compute.as_deref()),
+            Cell::time(&summary.created_at),
         ];
         rows.push(Row::new("", cells));
     }
@@ -93,57 +95,58 @@ pub async fn list(session: &Session, visit: &Visit) -> Outcome {
         Column("Address", ""),
     ];
     let rows = hypervisors(session, None).await?.into_iter().map(|host| {
-        let ([servers, vcpus, memory], address) = (load(&host), Cell::code(host.text("host_ip")));
-        Row::new(
-            "",
-            [host_link(host["hypervisor_hostname"].as_str()), state(&host), servers, vcpus, memory, address],
-        )
+        let [servers, vcpus, memory] = load(&host);
+        let address = Cell::code(&host.host_ip);
+        Row::new("", [host_link(Some(&host.name)), state(&host), servers, vcpus, memory, address])
     });
     let table =
         Table::new("hosts", &COLUMNS, rows).empty("No agent has joined. Give a host the role \"compute\".");
     Ok(Page::new("Hosts")
         .live(Live::OnChange)
         .with(table.paged(visit))
-        .with(migrations(session, "").await?)
+        .with(migrations(session, None).await?)
         .into())
 }
 
 pub async fn show(session: &Session, visit: &Visit, name: &str) -> Outcome {
     let (host, url) = (hypervisor(session, name).await?, below(URL, name));
-    let servers =
-        session.get(&format!("/compute/v2.1/servers/detail?all_tenants=1&host={}", escape(name))).await?;
-    let rows = servers.items("servers").iter().map(|server| {
-        let (id, flavor) = (server.text("id"), Cell::text(server["flavor"].text("original_name")));
-        let row = Row::new(id, [server_link(id, server.text("name")), status(server), flavor]);
+    let servers = session.api.list::<Server>(&[("all_tenants", "1"), ("host", name)]).await?;
+    let rows = servers.iter().map(|server| {
+        let id = server.id.as_str();
+        let flavor = Cell::text(&server.flavor.original_name);
+        let row = Row::new(id, [server_link(id, &server.name), server_status(server), flavor]);
         row.action(Action::link("Migrate", below(SERVERS_URL, id) + "/migrate"))
     });
     let columns = [Column("Name", "name"), Column("State", "state"), Column("Flavor", "flavor")];
     let [_, vcpus, memory] = load(&host);
-    let mut facts = vec![("vCPUs", vcpus), ("Memory", memory), ("Address", Cell::code(host.text("host_ip")))];
-    facts.extend(host["service"]["disabled_reason"].as_str().map(|why| ("Disabled for", Cell::text(why))));
-    let switch = match host["status"] == "enabled" {
+    let mut facts = vec![("vCPUs", vcpus), ("Memory", memory), ("Address", Cell::code(&host.host_ip))];
+    facts.extend(host.service.disabled_reason.as_ref().map(|why| ("Disabled for", Cell::text(why))));
+    let switch = match host.status == "enabled" {
         true => Action::link("Disable", format!("{url}/disable")),
         false => Action::post("Enable", format!("{url}/enable")),
     };
     let page = Page::new(name).under("Hosts", URL).state(state(&host)).live(Live::OnChange);
     let page = page.action(switch).action(Action::link("Drain", format!("{url}/drain")).primary());
     let servers = Section::new("Servers").with(Table::new("servers", &columns, rows).paged(visit));
-    let migrations = migrations(session, &format!("host={}", escape(name))).await?;
+    let migrations = migrations(session, Some(("host", name))).await?;
     Ok(page.with(Block::Facts(facts)).with(servers).with(migrations).into())
 }
 
 pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> Outcome {
     let (host, url) = (hypervisor(session, name).await?, below(URL, name));
-    let service = format!("/compute/v2.1/os-services/{}", escape(host["service"].text("id")));
-    let update = async |body| session.send(Method::Put, &service, body).await.map(|_| url.clone());
+    let service = &host.service.id;
     let page = |title| Page::new(title).under(name, &url);
     let ask = |form: Form, question| form.confirm(question, vec![Cell::text(name)]).cancel(&url);
     match action {
-        "enable" if visit.is_post() => update(json!({"status": "enabled"})).await.map(Response::Redirect),
+        "enable" if visit.is_post() => {
+            session.api.enable_host(service).await?;
+            Ok(Response::Redirect(url))
+        }
         "disable" => {
             let form = Form::new(visit, "Disable", [Field::text("reason", "Reason").value("maintenance")]);
             let disable = async |form: &Form| {
-                update(json!({"status": "disabled", "disabled_reason": form.get("reason")})).await
+                session.api.disable_host(service, form.get("reason")).await?;
+                Ok(url.clone())
             };
             submit(
                 page("Disable"),
@@ -158,12 +161,10 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
             if !form.is_valid() {
                 return Ok(page("Drain").with(form).into());
             }
-            let drain = session
-                .send(Method::Post, &format!("/compute/hosts/{}/drain", escape(name)), Value::Null)
-                .await?;
-            let stuck = drain.items("servers").iter().filter_map(|server| {
-                let why = Cell::text(server["stuck"].as_str()?);
-                Some(Row::new("", [server_link(server.text("id"), server.text("name")), why]))
+            let drain = session.api.drain_host(name).await?;
+            let stuck = drain.servers.iter().filter_map(|server| {
+                let why = Cell::text(server.stuck.as_ref()?);
+                Some(Row::new("", [server_link(&server.id, &server.name), why]))
             });
             let stuck = Vec::from_iter(stuck);
             if stuck.is_empty() {
@@ -178,15 +179,16 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
     }
 }
 
-pub async fn server(session: &Session, server: Option<Server>, clusters: &[Cluster]) -> Outcome {
+pub async fn server(session: &Session, server: Option<observer::Server>, clusters: &[Cluster]) -> Outcome {
     let server = server.ok_or_else(|| Fault::not_found("There is no such server."))?;
-    let found = session.get(&format!("/compute/v2.1/servers/{}", escape(&server.id))).await?["server"].take();
+    let found = session.api.show::<Server>(&server.id.as_str().into()).await?;
     let facts = vec![
         ("Runs on", host_link(server.host.as_deref())),
-        ("Project", Cell::link(&server.project, below("/dashboard/admin/projects", found.text("tenant_id")))),
+        ("Project", Cell::link(&server.project, below("/dashboard/admin/projects", &found.project))),
         ("ID", Cell::code(&server.id)),
     ];
-    let mut page = Page::new(&server.name).under("Hosts", URL).state(status(&found)).live(storage::LIVE);
+    let mut page =
+        Page::new(&server.name).under("Hosts", URL).state(server_status(&found)).live(storage::LIVE);
     page = page.action(Action::link("Console and actions", below("/dashboard/servers", &server.id)));
     page = page
         .action(Action::link("Migrate", below(SERVERS_URL, &server.id) + "/migrate"))
@@ -194,29 +196,30 @@ pub async fn server(session: &Session, server: Option<Server>, clusters: &[Clust
     for cluster in clusters {
         page = storage_of(cluster, &server).await.into_iter().fold(page, Page::with);
     }
-    Ok(page.with(migrations(session, &format!("instance_uuid={}", escape(&server.id))).await?).into())
+    Ok(page.with(migrations(session, Some(("instance_uuid", server.id.as_str()))).await?).into())
 }
 
 pub async fn migrate(session: &Session, visit: &Visit, id: &str) -> Outcome {
-    let (path, url) = (format!("/compute/v2.1/servers/{}", escape(id)), below(SERVERS_URL, id));
-    let server = session.get(&path).await?["server"].take();
+    let url = below(SERVERS_URL, id);
+    let server = session.api.show::<Server>(&id.into()).await?;
+    let source = server.details.as_ref().and_then(|details| details.admin.as_ref()?.host.as_deref());
+
     let hosts = hypervisors(session, None).await?;
-    let targets = hosts.iter().filter(|host| host["state"] == "up" && host["status"] == "enabled");
-    let targets = targets
-        .map(|host| host.text("hypervisor_hostname"))
-        .filter(|host| server["OS-EXT-SRV-ATTR:host"] != *host);
+    let targets = hosts.iter().filter(|host| host.state == "up" && host.status == "enabled");
+    let targets = targets.map(|host| host.name.as_str()).filter(|host| source != Some(*host));
     let targets = targets.map(|host| (host, host));
-    let is_live = matches!(server.text("status"), "ACTIVE" | "PAUSED");
+
+    let is_live = matches!(server.status, ServerStatus::Active | ServerStatus::Paused);
     let hint = if is_live { "It moves live." } else { "It moves cold. Confirm that on its page afterwards." };
     let hint = format!("With none, the cloud chooses. {hint}");
     let form =
         Form::new(visit, "Migrate", [Field::select("host", "Target host", targets).optional().hint(hint)]);
     let migrate = async |form: &Form| {
-        let action = match is_live {
-            true => json!({"os-migrateLive": {"host": form.given("host"), "block_migration": "auto"}}),
-            false => json!({"migrate": {"host": form.given("host")}}),
-        };
-        session.send(Method::Post, &format!("{path}/action"), action).await.map(|_| url.clone())
+        let host = form.given("host");
+        let action =
+            if is_live { ServerAction::LiveMigrate { host } } else { ServerAction::Migrate { host } };
+        session.api.act_on_server(&server.id(), action).await?;
+        Ok(url.clone())
     };
-    submit(Page::new("Migrate").under(server.text("name"), &url), form.cancel(&url), migrate).await
+    submit(Page::new("Migrate").under(&server.name, &url), form.cancel(&url), migrate).await
 }

@@ -1,7 +1,7 @@
 //! The cloud's members, and the health check about them.
 
 use crate::storage::{self, Check};
-use http_core::{Fault, Method};
+use http_core::Fault;
 use std::net::SocketAddr;
 use web::cloud::{Session, submit};
 use web::format::{escape, words};
@@ -76,8 +76,8 @@ pub(super) async fn remove(session: &Session, visit: &Visit, name: &str) -> Resu
     let question = "Remove this member for good? To come back it must join anew, with an empty folder.";
     let form = Form::new(visit, "Remove", []).confirm(question, vec![Cell::text(name)]).danger().cancel(URL);
     submit(Page::new("Remove a member").under("Members", URL), form, async |_| {
-        let path = format!("/compute/operator/members/{}", escape(name));
-        session.send(Method::Delete, &path, serde_json::Value::Null).await.map(|_| URL.to_owned())
+        session.api.remove_member(name).await?;
+        Ok(URL.to_owned())
     })
     .await
 }

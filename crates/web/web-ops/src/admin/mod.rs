@@ -34,7 +34,7 @@ pub struct Operator<B>(pub B);
 impl<B: Backend> Operator<B> {
     async fn route(&self, session: &Session, visit: &Visit) -> Result<Response, Fault> {
         // Nothing of the backend is read before the API's rule has allowed it.
-        session.get("/compute/operator").await?;
+        session.api.check_operator().await?;
         let path = visit.path();
         match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
             ["storage", rest @ ..] => {

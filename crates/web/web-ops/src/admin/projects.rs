@@ -1,39 +1,44 @@
 //! Projects, and their quotas in all services.
 
-use super::common::{Outcome, Resource, below, enabled, link, names, select};
-use http_core::{Fault, Method};
-use serde_json::{Map, json};
-use web::cloud::{Json, Session, no_page, submit};
-use web::format::{self, escape};
+use super::common::{Managed, Outcome, act, below, domain_names, select};
+use cloud_api::identity::views::Project;
+use cloud_client::QuotaService;
+use http_core::Fault;
+use serde_json::json;
+use std::collections::BTreeMap;
+use web::cloud::{Session, no_page, submit};
+use web::format;
 use web::{Action, Block, Cell, Column, Field, Form, Live, Meter, Page, Row, Section, Table, Visit};
 
 pub const URL: &str = "/dashboard/admin/projects";
 
-/// A service's quotas.
+impl Managed for Project {
+    const NOUN: &str = "project";
+    const LIST: &str = URL;
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+}
+
+/// The quotas of a service that the page shows.
 struct Service {
-    /// `{}` is the project that it is about.
-    path: &'static str,
-    /// Added to the path, it gives limits with their use.
-    details: &'static str,
-    envelope: &'static str,
-    used: &'static str,
+    api: QuotaService,
     /// Keys and labels.
     quotas: &'static [(&'static str, &'static str)],
 }
 
 const SERVICES: [Service; 3] = [
     Service {
-        path: "/compute/v2.1/os-quota-sets/{}",
-        details: "/detail",
-        envelope: "quota_set",
-        used: "in_use",
+        api: QuotaService::Compute,
         quotas: &[("instances", "Servers"), ("cores", "vCPUs"), ("ram", "Memory (MiB)")],
     },
     Service {
-        path: "/volume/v3/{project}/os-quota-sets/{}",
-        details: "?usage=true",
-        envelope: "quota_set",
-        used: "in_use",
+        api: QuotaService::Volume,
         quotas: &[
             ("volumes", "Volumes"),
             ("gigabytes", "Volumes' space (GiB)"),
@@ -43,10 +48,7 @@ const SERVICES: [Service; 3] = [
         ],
     },
     Service {
-        path: "/network/v2.0/quotas/{}",
-        details: "/details",
-        envelope: "quota",
-        used: "used",
+        api: QuotaService::Network,
         quotas: &[
             ("network", "Networks"),
             ("subnet", "Subnets"),
@@ -68,22 +70,17 @@ struct Quota {
 }
 
 impl Service {
-    fn path(&self, project: &Resource) -> String {
-        self.path.replace("{}", &escape(project.id()))
-    }
-
-    async fn read(&self, session: &Session, project: &Resource) -> Result<Vec<Quota>, Fault> {
-        let all = session.get(&(self.path(project) + self.details)).await?[self.envelope].take();
-        let quota = |&(key, label): &(&'static str, &'static str)| {
-            let (used, limit) =
-                (all[key][self.used].as_u64().unwrap_or(0), all[key]["limit"].as_i64().unwrap_or(-1));
-            Quota { key, label, used, limit }
+    async fn read(&self, session: &Session, project: &Project) -> Result<Vec<Quota>, Fault> {
+        let all = session.api.quotas(self.api, &project.id).await?;
+        let quota = |&(key, label): &(&'static str, &'static str)| match all.get(key) {
+            Some(usage) => Quota { key, label, used: usage.used.try_into().unwrap_or(0), limit: usage.limit },
+            None => Quota { key, label, used: 0, limit: -1 },
         };
         Ok(self.quotas.iter().map(quota).collect())
     }
 }
 
-async fn quotas(session: &Session, project: &Resource) -> Result<Vec<Vec<Quota>>, Fault> {
+async fn quotas(session: &Session, project: &Project) -> Result<Vec<Vec<Quota>>, Fault> {
     let mut all = Vec::new();
     for service in &SERVICES {
         all.push(service.read(session, project).await?);
@@ -97,26 +94,33 @@ pub async fn route(session: &Session, visit: &Visit, path: &[&str]) -> Outcome {
         ["new"] => return create(session, visit).await,
         [id, rest @ ..] => (id, rest),
     };
-    let project = Resource::get(session, "project", URL, id).await?;
+    let project = session.api.show::<Project>(&(*id).into()).await?;
     match rest {
         [] => show(session, &project).await,
         ["quotas"] => set_quotas(session, visit, &project).await,
         [action] => {
-            project
-                .act(session, visit, action, "Delete its servers, volumes and networks first: they stay.")
-                .await
+            act(
+                session,
+                visit,
+                &project,
+                action,
+                "Delete its servers, volumes and networks first: they stay.",
+            )
+            .await
         }
         _ => Err(no_page()),
     }
 }
 
 async fn list(session: &Session, visit: &Visit) -> Outcome {
-    let (projects, domains) = (session.get("/identity/v3/projects").await?, names(session, "domains").await?);
-    let rows = projects.items("projects").iter().map(|project| {
-        let domain = Cell::text(domains.get(project.text("domain_id")).cloned().unwrap_or_default());
+    let projects = session.api.list::<Project>(&[]).await?;
+    let domains = domain_names(session).await?;
+
+    let rows = projects.iter().map(|project| {
+        let domain = Cell::text(domains.get(project.domain_id.as_str()).cloned().unwrap_or_default());
         Row::new(
-            project.id(),
-            [link(URL, project), enabled(project), domain, Cell::text(project.text("description"))],
+            project.id.as_str(),
+            [project.link(), project.state(), domain, Cell::text(&project.description)],
         )
     });
     let columns = [
@@ -133,20 +137,20 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
     let fields = [
         Field::text("name", "Name"),
         Field::text("description", "Description").optional(),
-        select("domain", "Domain", names(session, "domains").await?).value("default").about(&["find domain"]),
+        select("domain", "Domain", domain_names(session).await?).value("default").about(&["find domain"]),
     ];
     let create = async |form: &Form| {
         let project = json!({
             "name": form.get("name"), "description": form.get("description"), "domain_id": form.get("domain"),
         });
-        let made = session.send(Method::Post, "/identity/v3/projects", json!({"project": project})).await?;
-        Ok(below(URL, made["project"].text("id")))
+        let id = session.api.create::<Project>(project).await?;
+        Ok(below(URL, &id))
     };
     let form = Form::new(visit, "Create project", fields).cancel(URL);
     submit(Page::new("Create project").under("Projects", URL), form, create).await
 }
 
-async fn show(session: &Session, project: &Resource) -> Outcome {
+async fn show(session: &Session, project: &Project) -> Outcome {
     let meters = quotas(session, project).await?.into_iter().flatten().map(|quota| Meter {
         label: Cell::text(quota.label),
         used: quota.used,
@@ -154,23 +158,19 @@ async fn show(session: &Session, project: &Resource) -> Outcome {
         format: format::count,
     });
     let quotas = Section::new("Quotas").action(Action::link("Set quotas", project.url() + "/quotas"));
-    let path =
-        format!("/identity/v3/role_assignments?include_names=true&scope.project.id={}", escape(project.id()));
-    let grants = session.get(&path).await?;
-    let rows = grants.items("role_assignments").iter().map(|grant| {
-        let who = match grant["group"]["name"].as_str() {
-            Some(group) => Cell::text(format!("group {group}")),
-            None => link("/dashboard/admin/users", &grant["user"]),
+
+    let assignments = session.api.role_assignments(&[("scope.project.id", project.id.as_str())]).await?;
+    let rows = assignments.iter().map(|assignment| {
+        let who = match &assignment.group {
+            Some(group) => Cell::text(format!("group {}", group.name)),
+            None => assignment.user.as_ref().map_or(Cell::text(""), Managed::link),
         };
-        Row::new("", [who, Cell::text(grant["role"].text("name"))])
+        Row::new("", [who, Cell::text(&assignment.role.name)])
     });
     let members = Table::new("members", &[Column("User", ""), Column("Role", "")], rows);
-    let facts = vec![
-        ("ID", Cell::code(project.id())),
-        ("Description", Cell::text(project.value.text("description"))),
-    ];
-    let page =
-        Page::new(project.name()).under("Projects", URL).state(enabled(&project.value)).live(Live::OnChange);
+    let facts =
+        vec![("ID", Cell::code(project.id.as_str())), ("Description", Cell::text(&project.description))];
+    let page = Page::new(project.name()).under("Projects", URL).state(project.state()).live(Live::OnChange);
     let page = page
         .menu(project.actions())
         .with(Block::Facts(facts))
@@ -180,7 +180,7 @@ async fn show(session: &Session, project: &Resource) -> Outcome {
         .into())
 }
 
-async fn set_quotas(session: &Session, visit: &Visit, project: &Resource) -> Outcome {
+async fn set_quotas(session: &Session, visit: &Visit, project: &Project) -> Outcome {
     let all = quotas(session, project).await?;
     let fields =
         all.iter().flatten().map(|quota| Field::number(quota.key, quota.label, -1).value(quota.limit));
@@ -188,11 +188,13 @@ async fn set_quotas(session: &Session, visit: &Visit, project: &Resource) -> Out
     let set = async |form: &Form| {
         for (service, quotas) in SERVICES.iter().zip(&all) {
             // The others go on following the defaults.
-            let changed = quotas.iter().filter(|quota| form.number(quota.key) != Some(quota.limit));
-            let changed =
-                Map::from_iter(changed.map(|quota| (quota.key.to_owned(), form.number(quota.key).into())));
+            let changed = quotas.iter().filter_map(|quota| {
+                let limit = form.number(quota.key).filter(|limit| *limit != quota.limit)?;
+                Some((quota.key, limit))
+            });
+            let changed = BTreeMap::from_iter(changed);
             if !changed.is_empty() {
-                session.send(Method::Put, &service.path(project), json!({service.envelope: changed})).await?;
+                session.api.set_quotas(service.api, &project.id, &changed).await?;
             }
         }
         Ok(project.url())

@@ -1,14 +1,26 @@
 //! Users, and their roles in projects.
 
-use super::common::{Outcome, Resource, below, enabled, link, names, select};
-use super::projects;
-use http_core::Method;
-use serde_json::{Value, json};
-use web::cloud::{Json, Session, no_page, submit};
-use web::format::escape;
+use super::common::{Managed, Outcome, act, below, domain_names, select, update};
+use cloud_api::IdOf;
+use cloud_api::identity::views::{Project, Role, RoleAssignment, User};
+use serde_json::json;
+use web::cloud::{Session, no_page, submit};
 use web::{Action, Block, Cell, Column, Field, Form, Live, Page, Row, Section, Table, Visit};
 
 pub const URL: &str = "/dashboard/admin/users";
+
+impl Managed for User {
+    const NOUN: &str = "user";
+    const LIST: &str = URL;
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+}
 
 pub async fn route(session: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     let (id, rest) = match path {
@@ -16,27 +28,29 @@ pub async fn route(session: &Session, visit: &Visit, path: &[&str]) -> Outcome {
         ["new"] => return create(session, visit).await,
         [id, rest @ ..] => (id, rest),
     };
-    let user = Resource::get(session, "user", URL, id).await?;
+    let user = session.api.show::<User>(&(*id).into()).await?;
     match rest {
         [] => show(session, &user).await,
         ["password"] => {
             let form = Form::new(visit, "Set password", [Field::password("password", "New password")]);
             let set =
-                async |form: &Form| user.update(session, json!({"password": form.get("password")})).await;
+                async |form: &Form| update(session, &user, json!({"password": form.get("password")})).await;
             submit(user.subpage("Set password"), form.cancel(user.url()), set).await
         }
         ["roles"] => grant(session, visit, &user).await,
-        ["roles", project, role] => revoke(session, visit, &user, project, role).await,
-        [action] => user.act(session, visit, action, "Its roles and credentials go with it.").await,
+        ["roles", project, role] => revoke(session, visit, &user, &(*project).into(), &(*role).into()).await,
+        [action] => act(session, visit, &user, action, "Its roles and credentials go with it.").await,
         _ => Err(no_page()),
     }
 }
 
 async fn list(session: &Session, visit: &Visit) -> Outcome {
-    let (users, domains) = (session.get("/identity/v3/users").await?, names(session, "domains").await?);
-    let rows = users.items("users").iter().map(|user| {
-        let domain = Cell::text(domains.get(user.text("domain_id")).cloned().unwrap_or_default());
-        Row::new(user.id(), [link(URL, user), enabled(user), domain, Cell::text(user.text("email"))])
+    let users = session.api.list::<User>(&[]).await?;
+    let domains = domain_names(session).await?;
+
+    let rows = users.iter().map(|user| {
+        let domain = Cell::text(domains.get(user.domain_id.as_str()).cloned().unwrap_or_default());
+        Row::new(user.id.as_str(), [user.link(), user.state(), domain, Cell::text(&user.email)])
     });
     let columns = [
         Column("Name", "name"),
@@ -53,7 +67,7 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
         Field::text("name", "Name"),
         Field::password("password", "Password"),
         Field::text("email", "Email").optional(),
-        select("domain", "Domain", names(session, "domains").await?).value("default").about(&["find domain"]),
+        select("domain", "Domain", domain_names(session).await?).value("default").about(&["find domain"]),
     ];
     let create = async |form: &Form| {
         let mut user = json!({
@@ -62,8 +76,8 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
         if let Some(email) = form.given("email") {
             user["email"] = email.into();
         }
-        let made = session.send(Method::Post, "/identity/v3/users", json!({"user": user})).await?;
-        Ok(below(URL, made["user"].text("id")))
+        let id = session.api.create::<User>(user).await?;
+        Ok(below(URL, &id))
     };
     submit(
         Page::new("Create user").under("Users", URL),
@@ -73,69 +87,78 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
     .await
 }
 
-async fn show(session: &Session, user: &Resource) -> Outcome {
-    let all = session
-        .get(&format!("/identity/v3/role_assignments?include_names=true&user.id={}", escape(user.id())))
-        .await?;
-    let rows = all.items("role_assignments").iter().map(|grant| {
-        let (scope, role) = (&grant["scope"], &grant["role"]);
-        let place = match (&scope["project"], &scope["domain"]) {
-            (Value::Null, Value::Null) => Cell::text("the system"),
-            (Value::Null, domain) => Cell::text(format!("domain {}", domain.text("name"))),
-            (project, _) => link(projects::URL, project),
-        };
-        let row = Row::new(
-            format!("{} {}", scope["project"].id(), role.id()),
-            [place, Cell::text(role.text("name"))],
-        );
-        match scope["project"]["id"].as_str().filter(|_| scope["OS-INHERIT:inherited_to"].is_null()) {
-            Some(project) => {
-                let url = below(&below(&(user.url() + "/roles"), project), role.text("id"));
-                row.action(Action::link("Remove", url).danger())
-            }
-            None => row,
+fn role_row(user: &User, RoleAssignment { scope, role, .. }: &RoleAssignment) -> Row {
+    let place = match (&scope.project, &scope.domain) {
+        (Some(project), _) => project.link(),
+        (None, Some(domain)) => Cell::text(format!("domain {}", domain.name)),
+        (None, None) => Cell::text("the system"),
+    };
+    let project = scope.project.as_ref().map(|project| project.id.as_str());
+    let row =
+        Row::new(format!("{} {}", project.unwrap_or_default(), role.id), [place, Cell::text(&role.name)]);
+
+    match project.filter(|_| scope.inherited_to.is_none()) {
+        Some(project) => {
+            let url = below(&below(&(user.url() + "/roles"), project), &role.id);
+            row.action(Action::link("Remove", url).danger())
         }
-    });
+        None => row,
+    }
+}
+
+async fn show(session: &Session, user: &User) -> Outcome {
+    let assignments = session.api.role_assignments(&[("user.id", user.id.as_str())]).await?;
+    let rows = assignments.iter().map(|assignment| role_row(user, assignment));
     let roles = Table::new("roles", &[Column("In", ""), Column("Role", "")], rows);
     let roles = Section::new("Roles")
         .action(Action::link("Add role", user.url() + "/roles"))
         .with(roles.empty("It has no role of its own. Add one, so that it can work in a project."));
-    let facts = vec![("ID", Cell::code(user.id())), ("Email", Cell::text(user.value.text("email")))];
-    let page = Page::new(user.name()).under("Users", URL).state(enabled(&user.value)).live(Live::OnChange);
+    let facts = vec![("ID", Cell::code(user.id.as_str())), ("Email", Cell::text(&user.email))];
+    let page = Page::new(user.name()).under("Users", URL).state(user.state()).live(Live::OnChange);
     let page = page.action(Action::link("Set password", user.url() + "/password")).menu(user.actions());
     Ok(page.with(Block::Facts(facts)).with(roles).into())
 }
 
-fn grant_path(user: &Resource, project: &str, role: &str) -> String {
-    format!("/identity/v3/projects/{}/users/{}/roles/{}", escape(project), escape(user.id()), escape(role))
-}
-
-async fn grant(session: &Session, visit: &Visit, user: &Resource) -> Outcome {
-    let roles = names(session, "roles").await?;
+async fn grant(session: &Session, visit: &Visit, user: &User) -> Outcome {
+    let roles = session.api.list::<Role>(&[]).await?;
     let member =
-        roles.iter().find(|(_, name)| *name == "member").map(|(id, _)| id.clone()).unwrap_or_default();
+        roles.iter().find(|role| role.name == "member").map(|role| role.id.clone()).unwrap_or_default();
+    let roles = roles.into_iter().map(|role| (role.id.to_string(), role.name));
+    let projects = session.api.list::<Project>(&[]).await?;
+    let projects = projects.into_iter().map(|project| (project.id.to_string(), project.name));
+
     let fields = [
-        select("project", "Project", names(session, "projects").await?),
-        select("role", "Role", roles)
+        select("project", "Project", projects.collect()),
+        select("role", "Role", roles.collect())
             .value(member)
             .hint("The role admin in any project administers the whole cloud."),
     ];
-    let grant = async |form: &Form| {
-        let path = grant_path(user, form.get("project"), form.get("role"));
-        session.send(Method::Put, &path, Value::Null).await.map(|_| user.url())
-    };
-    submit(user.subpage("Add role"), Form::new(visit, "Add role", fields).cancel(user.url()), grant).await
+    let form = Form::new(visit, "Add role", fields).cancel(user.url());
+    submit(user.subpage("Add role"), form, async |form| {
+        session.api.grant_role(&form.get("project").into(), &user.id, &form.get("role").into()).await?;
+        Ok(user.url())
+    })
+    .await
 }
 
-async fn revoke(session: &Session, visit: &Visit, user: &Resource, project: &str, role: &str) -> Outcome {
-    let project = Resource::get(session, "project", projects::URL, project).await?;
-    let name = session.get(&format!("/identity/v3/roles/{}", escape(role))).await?["role"]["name"].take();
-    let subject = Cell::list([name.as_str().unwrap_or_default(), "in", project.name()].map(Cell::text));
+async fn revoke(
+    session: &Session,
+    visit: &Visit,
+    user: &User,
+    project: &IdOf<Project>,
+    role: &IdOf<Role>,
+) -> Outcome {
+    let project = session.api.show(project).await?;
+    let role = session.api.show(role).await?;
+
+    let subject = Cell::list([role.name.as_str(), "in", project.name()].map(Cell::text));
     let form = Form::new(visit, "Remove", [])
         .confirm("Remove this role?", vec![subject])
         .danger()
         .cancel(user.url());
-    let path = grant_path(user, project.id(), role);
-    let revoke = async |_: &Form| session.send(Method::Delete, &path, Value::Null).await.map(|_| user.url());
-    submit(user.subpage("Remove role"), form, revoke).await
+    submit(user.subpage("Remove role"), form, async |_| {
+        session.api.revoke_role(&project.id, &user.id, &role.id).await?;
+        Ok(user.url())
+    })
+    .await
 }

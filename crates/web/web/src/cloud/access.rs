@@ -1,28 +1,28 @@
 //! What lets people and packets reach a server: security groups, floating addresses and keys.
 
-use super::json::Json;
-use super::networks::{self, OWN};
-use super::resource::{Listing, Operation, Outcome, Resource, choices, name_field, no_page, status, submit};
+use super::item::{Calls, Item, all, badge, choices, get, name_or_id};
+use super::networks;
+use super::resource::{Listing, Operation, Outcome, Resource, name_field, no_page, submit};
 use super::session::Session;
 use crate::format::escape;
 use crate::{Action, Block, Cell, Column, Field, Form, Page, Row, Table, Tone, Visit};
-use http_core::Method;
-use serde_json::{Value, json};
-
-const RULES: &str = "/network/v2.0/security-group-rules";
+use cloud_api::compute::keypairs::KeyPairSummary;
+use cloud_api::network::floating::FloatingIp;
+use cloud_api::network::forwarding::PortForwarding;
+use cloud_api::network::groups::{Group, Rule, Selector};
+use cloud_api::network::networks::Network;
+use cloud_api::network::qos::Direction;
+use cloud_api::{Decode, IdOf};
+use cloud_client::Resource as _;
+use serde_json::json;
 
 pub static GROUPS: Resource = Resource {
     title: "Security groups",
     noun: ("security group", "security groups"),
     url: "/dashboard/groups",
-    api: "/network/v2.0/security-groups",
-    keys: ("security_group", "security_groups"),
-    listing: OWN,
+    calls: Calls::of::<Group>(),
+    listing: Listing::Own,
     columns: &[Column("Name", "name"), Column("Description", "description"), Column("Rules", "rules")],
-    row: |group| {
-        let rules = Cell::number(group.items("security_group_rules").len() as u64);
-        Row::new(group.id(), [GROUPS.link(group), Cell::text(group.text("description")), rules])
-    },
     create: "Create security group",
     empty: "No security groups yet. Create one, and add a rule for each port that may be reached.",
     operations: &[Operation::delete("Its rules go with it. No server may be in it.")],
@@ -32,21 +32,9 @@ pub static FLOATING: Resource = Resource {
     title: "Floating addresses",
     noun: ("floating address", "floating addresses"),
     url: "/dashboard/floating",
-    api: "/network/v2.0/floatingips",
-    keys: ("floatingip", "floatingips"),
-    listing: OWN,
+    calls: Calls::of::<FloatingIp>(),
+    listing: Listing::Own,
     columns: &[Column("Address", "address"), Column("Status", "status"), Column("Leads to", "target")],
-    row: |address| {
-        let cells = [Cell::code(address.name()), status(address), targets(address)];
-        match address["port_id"].is_null() {
-            true => Row::new(address.id(), cells),
-            false => Row::new(address.id(), cells).action(FLOATING.form_button(
-                "Disconnect",
-                address,
-                "disconnect",
-            )),
-        }
-    },
     create: "Allocate address",
     empty: "No floating addresses yet. Add one on a server's page, to reach it from outside.",
     operations: &[Operation::delete("Another project may get the address next.")],
@@ -56,34 +44,90 @@ pub static KEYS: Resource = Resource {
     title: "Keys",
     noun: ("key", "keys"),
     url: "/dashboard/keys",
-    api: "/compute/v2.1/os-keypairs",
-    keys: ("keypair", "keypairs"),
-    listing: Listing::Here("", |_, _| true),
+    calls: Calls::of::<KeyPairSummary>(),
+    listing: Listing::Visible,
     columns: &[Column("Name", "name"), Column("Type", "type"), Column("Fingerprint", "")],
-    row: |key| {
-        Row::new(
-            key.id(),
-            [Cell::text(key.name()), Cell::text(key.text("type")), Cell::code(key.text("fingerprint"))],
-        )
-    },
     create: "Add key",
     empty: "No keys yet. Add your public SSH key, to log in to new servers.",
     operations: &[Operation::delete("Servers that have the key keep it.")],
 };
 
-/// Where a floating address leads: to one address, or port by port.
-fn targets(address: &Value) -> Cell {
-    let forwarding = |f: &Value| {
-        let (protocol, target) = (f.text("protocol").to_uppercase(), f.text("internal_ip_address"));
-        Cell::code(format!("{protocol} {} → {target}:{}", f["external_port"], f["internal_port"]))
-    };
-    match address.items("port_forwardings") {
-        [] => Cell::code(address.text("fixed_ip_address")),
-        forwardings => Cell::list(forwardings.iter().map(forwarding)),
+impl Item for Group {
+    fn resource() -> &'static Resource {
+        &GROUPS
+    }
+    fn key(&self) -> &str {
+        &self.id
+    }
+    fn name(&self) -> String {
+        name_or_id(&self.name, &self.id)
+    }
+    fn status(&self) -> Option<Cell> {
+        None
+    }
+    fn row(&self) -> Row {
+        let rules = Cell::number(self.security_group_rules.len() as u64);
+        Row::new(&self.id, [GROUPS.link(self), Cell::text(&self.standard.description), rules])
     }
 }
 
-pub fn external_hint(external: &[Value]) -> &'static str {
+impl Item for FloatingIp {
+    fn resource() -> &'static Resource {
+        &FLOATING
+    }
+    fn key(&self) -> &str {
+        &self.id
+    }
+    fn name(&self) -> String {
+        self.floating_ip_address.to_string()
+    }
+    fn status(&self) -> Option<Cell> {
+        Some(badge(self.status.as_str()))
+    }
+    fn row(&self) -> Row {
+        let row = Row::new(&self.id, [Cell::code(self.name()), badge(self.status.as_str()), targets(self)]);
+        match self.port_id {
+            Some(_) => row.action(FLOATING.form_button("Disconnect", self, "disconnect")),
+            None => row,
+        }
+    }
+}
+
+impl Item for KeyPairSummary {
+    fn resource() -> &'static Resource {
+        &KEYS
+    }
+    fn key(&self) -> &str {
+        &self.name
+    }
+    fn name(&self) -> String {
+        self.name.clone()
+    }
+    fn status(&self) -> Option<Cell> {
+        None
+    }
+    fn row(&self) -> Row {
+        Row::new(
+            &self.name,
+            [Cell::text(&self.name), Cell::text(&self.key_type), Cell::code(&self.fingerprint)],
+        )
+    }
+}
+
+/// Where a floating address leads: to one address, or port by port.
+fn targets(address: &FloatingIp) -> Cell {
+    if address.port_forwardings.is_empty() {
+        return Cell::code(address.fixed_ip_address.map(|fixed| fixed.to_string()).unwrap_or_default());
+    }
+
+    let forwardings = address.port_forwardings.iter().filter_map(|json| PortForwarding::decode(json, 0).ok());
+    Cell::list(forwardings.map(|f| {
+        let protocol = f.protocol.as_str().to_uppercase();
+        Cell::code(format!("{protocol} {} → {}:{}", f.external_port, f.internal_ip_address, f.internal_port))
+    }))
+}
+
+pub fn external_hint(external: &[Network]) -> &'static str {
     if external.is_empty() { "There is no external network. An administrator makes one." } else { "" }
 }
 
@@ -91,11 +135,13 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     match path {
         ["groups", "new"] => create_group(s, visit).await,
         ["groups", rest @ ..] if GROUPS.has(rest) => GROUPS.serve(s, visit, rest).await,
-        ["groups", id] => show_group(s, &GROUPS.get(s, id).await?).await,
-        ["groups", id, "rule"] => add_rule(s, visit, &GROUPS.get(s, id).await?).await,
-        ["groups", id, "rule", rule] => delete_rule(s, visit, &GROUPS.get(s, id).await?, rule).await,
+        ["groups", id] => show_group(s, &get::<Group>(s, id).await?).await,
+        ["groups", id, "rule"] => add_rule(s, visit, &get::<Group>(s, id).await?).await,
+        ["groups", id, "rule", rule] => {
+            delete_rule(s, visit, &get::<Group>(s, id).await?, &(*rule).into()).await
+        }
         ["floating", "new"] => allocate(s, visit).await,
-        ["floating", id, "disconnect"] => disconnect(s, visit, &FLOATING.get(s, id).await?).await,
+        ["floating", id, "disconnect"] => disconnect(s, visit, &get::<FloatingIp>(s, id).await?).await,
         ["floating", rest @ ..] => FLOATING.serve(s, visit, rest).await,
         ["keys", "new"] => add_key(s, visit).await,
         ["keys", rest @ ..] => KEYS.serve(s, visit, rest).await,
@@ -107,50 +153,50 @@ async fn create_group(s: &Session, visit: &Visit) -> Outcome {
     let (page, form) =
         GROUPS.create_form(visit, [name_field(), Field::text("description", "Description").optional()]);
     submit(page, form, async |f| {
-        let group =
-            GROUPS.post(s, json!({"name": f.get("name"), "description": f.get("description")})).await?;
-        Ok(GROUPS.url_of(group.id()))
+        let id = s
+            .api
+            .create::<Group>(json!({"name": f.get("name"), "description": f.get("description")}))
+            .await?;
+        Ok(GROUPS.url_of(&id))
     })
     .await
 }
 
 /// Direction, protocol, ports, and the other side.
-async fn describe(s: &Session, rule: &Value) -> [Cell; 4] {
-    let (min, max) = (&rule["port_range_min"], &rule["port_range_max"]);
-    let ports = match min.is_null() {
-        true => "Any".to_owned(),
-        false if min == max || max.is_null() => min.to_string(),
-        false => format!("{min}-{max}"),
+async fn describe(s: &Session, rule: &Selector) -> [Cell; 4] {
+    let ports = match (rule.port_range_min, rule.port_range_max) {
+        (None, _) => "Any".to_owned(),
+        (Some(min), Some(max)) if min != max => format!("{min}-{max}"),
+        (Some(port), _) => port.to_string(),
     };
-    let remote =
-        match ["remote_group_id", "remote_address_group_id", "remote_ip_prefix"].map(|key| rule.text(key)) {
-            ["", "", ""] => Cell::text(format!("Any {} address", rule.text("ethertype"))),
-            ["", "", remote] | ["", remote, _] => Cell::code(remote),
-            [group, ..] => Cell::list([GROUPS.link_to(s, group).await, Cell::text(rule.text("ethertype"))]),
-        };
-    let direction = if rule["direction"] == "ingress" { "Incoming" } else { "Outgoing" };
-    let protocol = rule["protocol"].as_str().map_or("Any".to_owned(), str::to_uppercase);
+    let remote = match (&rule.remote_group_id, &rule.remote_ip_prefix) {
+        (Some(group), _) => Cell::list([GROUPS.link_to(s, group).await, Cell::text(&rule.ethertype)]),
+        (None, Some(prefix)) => Cell::code(prefix),
+        (None, None) => Cell::text(format!("Any {} address", rule.ethertype)),
+    };
+    let direction = if rule.direction == Direction::Ingress { "Incoming" } else { "Outgoing" };
+    let protocol = rule.protocol.as_deref().map_or("Any".to_owned(), str::to_uppercase);
     [Cell::text(direction), Cell::text(protocol), Cell::text(ports), remote]
 }
 
-async fn show_group(s: &Session, group: &Value) -> Outcome {
+async fn show_group(s: &Session, group: &Group) -> Outcome {
     let mut rows = Vec::new();
-    for rule in group.items("security_group_rules") {
-        let delete = GROUPS.form_button("Delete", group, &format!("rule/{}", escape(rule.id())));
-        rows.push(Row::new(rule.id(), describe(s, rule).await).action(delete.danger()));
+    for rule in &group.security_group_rules {
+        let delete = GROUPS.form_button("Delete", group, &format!("rule/{}", escape(&rule.id)));
+        rows.push(Row::new(&rule.id, describe(s, &rule.selector).await).action(delete.danger()));
     }
     let table =
         Table::new("rules", &["Direction", "Protocol", "Ports", "Other side"].map(|c| Column(c, "")), rows);
     let page = GROUPS
         .item_page(group)
         .action(GROUPS.form_button("Add rule", group, "rule").primary())
-        .menu([GROUPS.delete_button(group.id())])
+        .menu([GROUPS.delete_button(group.key())])
         .with(Block::Text("Traffic passes only if a rule allows it. Replies always pass.".into()))
         .with(table);
     Ok(page.into())
 }
 
-async fn add_rule(s: &Session, visit: &Visit, group: &Value) -> Outcome {
+async fn add_rule(s: &Session, visit: &Visit, group: &Group) -> Outcome {
     let fields = [
         Field::select("direction", "Direction", [("ingress", "Incoming"), ("egress", "Outgoing")]),
         Field::select(
@@ -166,11 +212,12 @@ async fn add_rule(s: &Session, visit: &Visit, group: &Value) -> Outcome {
     ];
     let (page, form) = GROUPS.item_form(visit, group, "Add rule", fields);
     submit(page, form, async |f| {
-        let (remote, groups) = (f.get("remote"), GROUPS.all(s).await?);
+        let remote = f.get("remote");
+        let groups = all::<Group>(s).await?;
         let mut rule =
-            json!({"security_group_id": group.id(), "direction": f.get("direction"), "ethertype": "IPv4"});
+            json!({"security_group_id": group.key(), "direction": f.get("direction"), "ethertype": "IPv4"});
         match groups.iter().find(|group| group.name() == remote) {
-            Some(group) => rule["remote_group_id"] = group.id().into(),
+            Some(group) => rule["remote_group_id"] = group.key().into(),
             None if remote.contains(':') => {
                 (rule["remote_ip_prefix"], rule["ethertype"]) = (remote.into(), "IPv6".into())
             }
@@ -183,19 +230,18 @@ async fn add_rule(s: &Session, visit: &Visit, group: &Value) -> Outcome {
             let (min, max) = ports.split_once('-').unwrap_or((ports, ports));
             (rule["port_range_min"], rule["port_range_max"]) = (min.trim().into(), max.trim().into());
         }
-        s.send(Method::Post, RULES, json!({"security_group_rule": rule})).await?;
-        Ok(GROUPS.url_of(group.id()))
+        s.api.create::<Rule>(rule).await?;
+        Ok(GROUPS.url_of(group.key()))
     })
     .await
 }
 
-async fn delete_rule(s: &Session, visit: &Visit, group: &Value, id: &str) -> Outcome {
-    let path = format!("{RULES}/{}", escape(id));
-    let rule = Cell::list(describe(s, &s.get(&path).await?["security_group_rule"]).await);
+async fn delete_rule(s: &Session, visit: &Visit, group: &Group, id: &IdOf<Rule>) -> Outcome {
+    let rule = Cell::list(describe(s, &s.api.show(id).await?.selector).await);
     let (page, form) = GROUPS.item_form(visit, group, "Delete rule", []);
     submit(page, form.confirm("This traffic is no longer allowed.", vec![rule]).danger(), async |_| {
-        s.send(Method::Delete, &path, Value::Null).await?;
-        Ok(GROUPS.url_of(group.id()))
+        s.api.delete(id).await?;
+        Ok(GROUPS.url_of(group.key()))
     })
     .await
 }
@@ -205,18 +251,18 @@ async fn allocate(s: &Session, visit: &Visit) -> Outcome {
     let field = Field::select("network", "From", choices(&external)).hint(external_hint(&external));
     let (page, form) = FLOATING.create_form(visit, [field]);
     submit(page, form, async |f| {
-        FLOATING.post(s, json!({"floating_network_id": f.get("network")})).await?;
+        s.api.create::<FloatingIp>(json!({"floating_network_id": f.get("network")})).await?;
         Ok(FLOATING.url.to_owned())
     })
     .await
 }
 
-async fn disconnect(s: &Session, visit: &Visit, address: &Value) -> Outcome {
+async fn disconnect(s: &Session, visit: &Visit, address: &FloatingIp) -> Outcome {
     let form = Form::new(visit, "Disconnect", []).cancel(FLOATING.url);
     let form = form
         .confirm("The project keeps the address, but it leads nowhere.", vec![Cell::code(address.name())]);
     submit(Page::new("Disconnect address").under(FLOATING.title, FLOATING.url), form, async |_| {
-        FLOATING.put(s, address.id(), json!({"port_id": null})).await?;
+        s.api.update(&address.id(), json!({"port_id": null})).await?;
         Ok(FLOATING.url.to_owned())
     })
     .await
@@ -230,8 +276,8 @@ async fn add_key(s: &Session, visit: &Visit) -> Outcome {
     let (page, form) = KEYS.create_form(visit, [name_field().about(&["name", "exists"]), public]);
     let mut private = None;
     let outcome = submit(page, form, async |f| {
-        let key = json!({"name": f.get("name"), "public_key": f.given("public_key").map(str::trim)});
-        private = KEYS.post(s, key).await?["private_key"].as_str().map(str::to_owned);
+        private =
+            s.api.create_key_pair(f.get("name"), f.given("public_key").map(str::trim)).await?.private_key;
         Ok(KEYS.url.to_owned())
     });
     let outcome = outcome.await;

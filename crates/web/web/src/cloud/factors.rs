@@ -1,6 +1,5 @@
 //! Single sign-on, and a user's authenticator.
 
-use super::json::Json;
 use super::login::enter;
 use super::resource::Outcome;
 use super::session::Session;
@@ -9,13 +8,11 @@ use crate::{Action, Block, Field, Form, Html, LOGIN, Page, ROOT, Response, Tone,
 use askama::Template;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use http_core::{Fault, Method};
+use cloud_api::identity::logins::{BeginSignOn, EnrollTotp, FinishSignOn};
+use http_core::Fault;
 use qrcodegen::{QrCode, QrCodeEcc};
-use serde_json::json;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
-
-pub const SIGN_ON: &str = "/identity/v3/auth/OS-FEDERATION/openid";
 
 /// A value that only this browser's cookie gives. So any member can finish what another one began.
 fn derived(visit: &Visit, purpose: &str) -> String {
@@ -30,11 +27,14 @@ fn refusal(fault: &Fault) -> Outcome {
 
 /// Sends the browser to the provider.
 pub async fn begin_sign_on(client: &Session, visit: &Visit) -> Outcome {
-    let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(derived(visit, "verifier")));
-    let body = json!({"state": derived(visit, "state"), "nonce": derived(visit, "nonce"), "code_challenge": challenge});
-    match client.send(Method::Post, &format!("{SIGN_ON}/requests"), body).await {
-        Ok(request) => Ok(Response::Redirect(request.text("url").to_owned())),
-        Err(fault) => refusal(&fault),
+    let request = BeginSignOn {
+        state: derived(visit, "state"),
+        nonce: derived(visit, "nonce"),
+        code_challenge: URL_SAFE_NO_PAD.encode(Sha256::digest(derived(visit, "verifier"))),
+    };
+    match client.api.begin_sign_on(&request).await {
+        Ok(response) => Ok(Response::Redirect(response.url)),
+        Err(error) => refusal(&error.into()),
     }
 }
 
@@ -50,10 +50,14 @@ pub async fn finish_sign_on(client: &Session, visit: &Visit) -> Outcome {
                 format!("The identity provider answers: {:.100}", visit.value("error")),
             ));
         }
-        let (nonce, verifier) = (derived(visit, "nonce"), derived(visit, "verifier"));
-        let body = json!({"code": visit.value("code"), "nonce": nonce, "code_verifier": verifier});
-        let answer = client.call(Method::Post, &format!("{SIGN_ON}/tokens"), &body, None).await?;
-        enter(client, answer.header("x-subject-token").unwrap_or_default()).await
+
+        let request = FinishSignOn {
+            code: visit.value("code").to_owned(),
+            nonce: derived(visit, "nonce"),
+            code_verifier: derived(visit, "verifier"),
+        };
+        let token = client.api.finish_sign_on(&request).await?;
+        enter(client, &token).await
     };
     login.await.map_or_else(|fault| refusal(&fault), |token| Ok(Response::Login(token, ROOT.to_owned())))
 }
@@ -93,11 +97,11 @@ pub async fn enroll(s: &Session, visit: &Visit) -> Outcome {
     ];
     let mut form = Form::new(visit, "Set up", fields).cancel(ROOT);
     if form.is_valid() {
-        let body =
-            ["secret", "passcode", "password"].into_iter().map(|name| (name, form.get(name))).collect();
-        match s.send(Method::Put, &format!("/identity/v3/users/{}/totp", escape(&s.user_id)), body).await {
-            Ok(_) => return Ok(Response::Logout),
-            Err(fault) => form = form.refused(&fault),
+        let [secret, passcode, password] =
+            ["secret", "passcode", "password"].map(|name| form.get(name).to_owned());
+        match s.api.enroll_totp(&EnrollTotp { password, secret, passcode }).await {
+            Ok(()) => return Ok(Response::Logout),
+            Err(error) => form = form.refused(&error.into()),
         }
     }
     let uri = format!(

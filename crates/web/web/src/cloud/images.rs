@@ -1,13 +1,15 @@
 //! Images, and their upload.
 
-use super::json::Json;
-use super::resource::{Listing, Operation, Outcome, Resource, name_field, status, submit};
+use super::item::{Calls, Item, all, badge, get, name_or_id};
+use super::resource::{Listing, Operation, Outcome, Resource, name_field, submit};
 use super::session::Session;
 use crate::format::{escape, words};
 use crate::{Action, Block, Cell, Column, Field, Row, Visit};
+use bytes::Bytes;
+use cloud_api::image::views::Image;
 use http::DiscardLimit;
-use http_core::{Fault, Method};
-use serde_json::{Value, json};
+use http_core::Fault;
+use serde_json::json;
 use std::time::Duration;
 
 /// So far a refused upload may go on, and its sender still learns why it was refused.
@@ -17,12 +19,8 @@ pub static IMAGES: Resource = Resource {
     title: "Images",
     noun: ("image", "images"),
     url: "/dashboard/images",
-    api: "/image/v2/images",
-    keys: ("image", "images"),
-    // The API shows an administrator the private images of all projects.
-    listing: Listing::Here("", |s, image| {
-        image.text("owner") == s.project_id || image["visibility"] != "private"
-    }),
+    calls: Calls::of::<Image>(),
+    listing: Listing::Visible,
     columns: &[
         Column("Name", "name"),
         Column("Status", "status"),
@@ -31,57 +29,78 @@ pub static IMAGES: Resource = Resource {
         Column("Visibility", "visibility"),
         Column("Created", "created"),
     ],
-    row: |image| {
-        let cells = [
-            IMAGES.link(image),
-            status(image),
-            Cell::text(image.text("disk_format")),
-            size(image, "size"),
-            Cell::text(words(image.text("visibility"))),
-            Cell::time(image.text("created_at")),
-        ];
-        Row::new(image.id(), cells)
-    },
     create: "Upload image",
     empty: "No images yet. Upload one, such as your distribution's cloud image in qcow2.",
     operations: &[Operation::delete("No more servers or volumes can be made of it. This cannot be undone.")],
 };
 
-fn size(image: &Value, key: &str) -> Cell {
-    image[key].as_u64().map_or(Cell::text(""), Cell::bytes)
+impl Item for Image {
+    fn resource() -> &'static Resource {
+        &IMAGES
+    }
+    fn key(&self) -> &str {
+        &self.id
+    }
+    fn name(&self) -> String {
+        name_or_id(&self.name, &self.id)
+    }
+    fn status(&self) -> Option<Cell> {
+        Some(badge(&self.status))
+    }
+    fn row(&self) -> Row {
+        let cells = [
+            IMAGES.link(self),
+            badge(&self.status),
+            Cell::text(&self.disk_format),
+            size(self.size),
+            Cell::text(words(&self.visibility)),
+            Cell::time(&self.created_at),
+        ];
+        Row::new(self.key(), cells)
+    }
+    /// The API shows an administrator the private images of all projects.
+    fn is_listed(&self, s: &Session) -> bool {
+        self.owner == s.api.project || self.visibility != "private"
+    }
+}
+
+fn size(bytes: Option<u64>) -> Cell {
+    bytes.map_or(Cell::text(""), Cell::bytes)
 }
 
 /// Those that a disk can be made of.
-pub async fn bootable(s: &Session) -> Result<Vec<Value>, Fault> {
-    Ok(IMAGES.all(s).await?.into_iter().filter(|image| image["status"] == "active").collect())
+pub async fn bootable(s: &Session) -> Result<Vec<Image>, Fault> {
+    let mut images = all::<Image>(s).await?;
+    images.retain(|image| image.status == "active");
+    Ok(images)
 }
 
 pub async fn route(s: &Session, visit: &mut Visit, path: &[&str]) -> Outcome {
     match path {
         ["new"] => upload(s, visit).await,
-        [id] if !IMAGES.has(path) => Ok(show(s, &IMAGES.get(s, id).await?).into()),
+        [id] if !IMAGES.has(path) => Ok(show(s, &get::<Image>(s, id).await?).into()),
         _ => IMAGES.serve(s, visit, path).await,
     }
 }
 
-fn show(s: &Session, image: &Value) -> crate::Page {
+fn show(s: &Session, image: &Image) -> crate::Page {
     let facts = vec![
-        ("Format", Cell::text(image.text("disk_format"))),
-        ("Size of the file", size(image, "size")),
-        ("Size of the disk", size(image, "virtual_size")),
-        ("Visibility", Cell::text(words(image.text("visibility")))),
-        ("Created", Cell::time(image.text("created_at"))),
-        ("ID", Cell::code(image.id())),
-        ("MD5", Cell::code(image.text("checksum"))),
+        ("Format", Cell::text(&image.disk_format)),
+        ("Size of the file", size(image.size)),
+        ("Size of the disk", size(image.virtual_size)),
+        ("Visibility", Cell::text(words(&image.visibility))),
+        ("Created", Cell::time(&image.created_at)),
+        ("ID", Cell::code(image.key())),
+        ("MD5", Cell::code(&image.checksum)),
     ];
     let create =
-        |label, what| Action::link(label, format!("/dashboard/{what}/new?image={}", escape(image.id())));
+        |label, what| Action::link(label, format!("/dashboard/{what}/new?image={}", escape(image.key())));
     let page = IMAGES
         .item_page(image)
         .action(create("Create server", "servers").primary())
         .action(create("Create volume", "volumes"))
         .with(Block::Facts(facts));
-    if s.may_change(image.text("owner")) { page.action(IMAGES.delete_button(image.id())) } else { page }
+    if s.may_change(&image.owner) { page.action(IMAGES.delete_button(image.key())) } else { page }
 }
 
 async fn upload(s: &Session, visit: &mut Visit) -> Outcome {
@@ -97,14 +116,14 @@ async fn upload(s: &Session, visit: &mut Visit) -> Outcome {
     submit(page, form, async |f| {
         let fields =
             json!({"name": f.get("name"), "disk_format": f.get("format"), "container_format": "bare"});
-        let image = s.send(Method::Post, IMAGES.api, fields).await?;
-        let path = IMAGES.api_of(image.id());
-        if let Err(fault) = s.call(Method::Put, &format!("{path}/file"), &Value::Null, file.take()).await {
+        let id = s.api.create::<Image>(fields).await?;
+
+        if let Err(fault) = s.upload(s.api.upload_image(&id, Bytes::new()), file.take()).await {
             // The next attempt makes a new image. If this one stays, the list shows it as queued.
-            let _ = s.send(Method::Delete, &path, Value::Null).await;
+            let _ = s.api.delete(&id).await;
             return Err(fault);
         }
-        Ok(IMAGES.url_of(image.id()))
+        Ok(IMAGES.url_of(&id))
     })
     .await
 }

@@ -1,4 +1,4 @@
-//! [`Json`]: lenient reads of the API's responses.
+//! [`Json`]: lenient reads of JSON that has no type: the audit log, and the responses of the S3 gateways.
 
 use serde_json::Value;
 
@@ -10,15 +10,6 @@ pub trait Json {
     fn number(&self, key: &str) -> u64;
     /// A field with an array.
     fn items(&self, key: &str) -> &[Value];
-    /// The `id`.
-    fn id(&self) -> &str {
-        self.text("id")
-    }
-    /// What people call it: its name, its address, or else its id.
-    fn name(&self) -> &str {
-        let names = ["name", "floating_ip_address"].map(|key| self.text(key));
-        names.into_iter().find(|name| !name.trim().is_empty()).unwrap_or(self.id())
-    }
 }
 
 impl Json for Value {

@@ -1,55 +1,52 @@
 //! Login, logout, password and project. The session's cookie holds a token of the identity service.
 
-use super::factors::SIGN_ON;
-use super::json::Json;
-use super::resource::{Outcome, choices};
-use super::session::{Session, TOKENS};
-use crate::format::escape;
+use super::item::name_or_id;
+use super::resource::Outcome;
+use super::session::Session;
 use crate::{Action, Field, Form, Page, ROOT, Response, Visit};
-use http_core::{Fault, Method};
-use serde_json::{Value, json};
+use cloud_api::identity::views::Project;
+use cloud_client::{Auth, Named};
+use http_core::Fault;
 
-async fn issue(s: &Session, auth: Value) -> Result<String, Fault> {
-    let answer = s.call(Method::Post, TOKENS, &json!({"auth": auth}), None).await?;
-    Ok(answer.header("x-subject-token").unwrap_or_default().to_owned())
-}
-
-async fn projects(s: &Session) -> Result<Vec<Value>, Fault> {
-    let mut projects = s.list("/identity/v3/auth/projects", "projects").await?;
-    projects.retain(|project| project["enabled"] != false);
-    projects.sort_by_cached_key(|project| project.name().to_lowercase());
+async fn projects(s: &Session) -> Result<Vec<Project>, Fault> {
+    let mut projects = s.api.own_projects().await?;
+    projects.retain(|project| project.enabled);
+    projects.sort_by_cached_key(|project| project.name.to_lowercase());
     Ok(projects)
 }
 
 async fn rescope(s: &Session, project: &str) -> Result<String, Fault> {
-    let identity = json!({"methods": ["token"], "token": {"id": s.token}});
-    issue(s, json!({"identity": identity, "scope": {"project": {"id": project}}})).await
+    let auth = Auth::token(&s.api.token()).scoped_to(Named::Id(project));
+    Ok(s.api.issue_token(&auth).await?)
 }
 
 async fn authenticate(client: &Session, form: &Form) -> Result<String, Fault> {
-    let user = |proof: &str| json!({"user": {"name": form.get("user"), proof: form.get(proof), "domain": {"name": form.get("domain")}}});
-    let (identity, wrong) = match form.given("passcode") {
-        Some(_) => (
-            json!({"methods": ["password", "totp"], "password": user("password"), "totp": user("passcode")}),
+    let user = Named::InDomain(form.get("user"), form.get("domain"));
+    let (auth, wrong) = match form.given("passcode") {
+        Some(passcode) => (
+            Auth::password_and_passcode(user, form.get("password"), passcode),
             "The user, the password, the passcode or the domain is wrong.",
         ),
-        None => (
-            json!({"methods": ["password"], "password": user("password")}),
-            "The user, the password or the domain is wrong.",
-        ),
+        None => {
+            (Auth::password(user, form.get("password")), "The user, the password or the domain is wrong.")
+        }
     };
-    let explain = |fault: Fault| if fault == Fault::unauthorized() { Fault::new(401, wrong) } else { fault };
-    enter(client, &issue(client, json!({"identity": identity})).await.map_err(explain)?).await
+
+    match client.api.issue_token(&auth).await.map_err(Fault::from) {
+        Ok(token) => enter(client, &token).await,
+        Err(fault) if fault == Fault::unauthorized() => Err(Fault::new(401, wrong)),
+        Err(fault) => Err(fault),
+    }
 }
 
 /// A token for the user's default project, or else for the first.
 pub async fn enter(client: &Session, token: &str) -> Result<String, Fault> {
     let s = client.resume(token).await?;
-    if !s.project_id.is_empty() {
-        return Ok(s.token);
+    if !s.project_id().is_empty() {
+        return Ok(token.to_owned());
     }
     match projects(&s).await?.first() {
-        Some(project) => rescope(&s, project.id()).await,
+        Some(project) => rescope(&s, &project.id).await,
         None => Err(Fault::new(401, "You have no role in any project. Ask an administrator for one.")),
     }
 }
@@ -71,10 +68,8 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
         }
     }
     let page = Page::new("Log in").with(form);
-    Ok(match client.get(SIGN_ON).await {
-        Ok(provider) => {
-            page.action(Action::link(format!("Log in with {}", provider.name()), "/dashboard/sso"))
-        }
+    Ok(match client.api.sign_on_provider().await {
+        Ok(provider) => page.action(Action::link(format!("Log in with {}", provider.name), "/dashboard/sso")),
         Err(_) => page,
     }
     .into())
@@ -82,17 +77,20 @@ pub async fn login(client: &Session, visit: &Visit) -> Outcome {
 
 /// Revokes the token, so a copy of the cookie is of no use.
 pub async fn logout(s: &Session) -> Outcome {
-    s.send(Method::Delete, TOKENS, Value::Null).await?;
+    s.api.revoke_token().await?;
     Ok(Response::Logout)
 }
 
 pub async fn switch(s: &Session, visit: &Visit) -> Outcome {
-    let field = Field::select("project", "Project", choices(&projects(s).await?)).value(&s.project_id);
+    let projects = projects(s).await?;
+    let choices =
+        projects.iter().map(|project| (project.id.as_str(), name_or_id(&project.name, &project.id)));
+    let field = Field::select("project", "Project", choices).value(s.project_id());
     let form = Form::new(visit, "Switch", [field]).cancel(ROOT);
     if form.is_valid() {
         let token = rescope(s, form.get("project")).await?;
         // The logout will know only the new one.
-        s.send(Method::Delete, TOKENS, Value::Null).await?;
+        s.api.revoke_token().await?;
         return Ok(Response::Login(token, ROOT.to_owned()));
     }
     Ok(Page::new("Switch project").with(form).into())
@@ -106,10 +104,9 @@ pub async fn change_password(s: &Session, visit: &Visit) -> Outcome {
     ];
     let mut form = Form::new(visit, "Change password", fields).cancel(ROOT);
     if form.is_valid() {
-        let path = format!("/identity/v3/users/{}/password", escape(&s.user_id));
-        let user = json!({"original_password": form.get("original"), "password": form.get("password")});
-        form = match s.send(Method::Post, &path, json!({"user": user})).await {
-            Ok(_) => return Ok(Response::Logout),
+        let changed = s.api.change_password(form.get("original"), form.get("password")).await;
+        form = match changed.map_err(Fault::from) {
+            Ok(()) => return Ok(Response::Logout),
             Err(fault) if fault.status == 401 => {
                 form.refused(&Fault::bad_request("The present password is wrong."))
             }

@@ -7,6 +7,7 @@ mod access;
 mod balancers;
 mod factors;
 mod images;
+mod item;
 mod json;
 mod login;
 mod networks;
@@ -21,7 +22,8 @@ mod usage;
 mod volumes;
 
 pub use json::Json;
-pub use resource::{no_page, status, submit};
+pub use resource::{no_page, submit};
+pub use servers::server_status;
 pub use session::{Api, ObjectStore, Session};
 
 use crate::{Chrome, LocalFuture, NavGroup, Response, Site, Visit};
@@ -99,7 +101,7 @@ impl Site for Dashboard {
         let members_nav = || nav().into_iter().chain(store.as_ref().map(|_| object_store::nav())).collect();
         visit.chrome = Chrome {
             user: s.user.clone(),
-            user_id: s.user_id.clone(),
+            user_id: s.api.user.to_string(),
             account: Some("/dashboard/password"),
             project: operator.is_none().then(|| (s.project.clone(), "/dashboard/projects")),
             areas: extension.map(areas).unwrap_or_default(),

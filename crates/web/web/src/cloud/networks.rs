@@ -1,35 +1,31 @@
 //! Networks with their subnets and ports, and routers.
 
-use super::json::Json;
-use super::resource::{Listing, Operation, Outcome, Resource, choices, name_field, no_page, status, submit};
+use super::item::{Calls, Item, all, badge, choices, get, name_or_id, without_nulls};
+use super::resource::{Listing, Operation, Outcome, Resource, name_field, no_page, submit};
 use super::session::Session;
 use crate::format::{escape, words};
 use crate::{Block, Cell, Column, Field, Form, PAGE_ROWS, Row, Section, Table, Visit};
-use http_core::{Fault, Method};
-use serde_json::{Value, json};
-
-pub const PORTS: &str = "/network/v2.0/ports";
-const SUBNETS: &str = "/network/v2.0/subnets";
-/// The API shows an administrator the items of all projects.
-pub const OWN: Listing = Listing::Here("project_id={project}&", |_, _| true);
+use cloud_api::IdOf;
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
+use cloud_api::network::routers::Router;
+use cloud_api::network::subnets::Subnet;
+use cloud_client::{Resource as _, RouterInterface};
+use http_core::Fault;
+use serde_json::json;
 
 pub static NETWORKS: Resource = Resource {
     title: "Networks",
     noun: ("network", "networks"),
     url: "/dashboard/networks",
-    api: "/network/v2.0/networks",
-    keys: ("network", "networks"),
-    listing: Listing::Here("", |s, n| n.text("project_id") == s.project_id || reach(n) != "Private"),
+    calls: Calls::of::<Network>(),
+    listing: Listing::Visible,
     columns: &[
         Column("Name", "name"),
         Column("Status", "status"),
         Column("Reach", "reach"),
         Column("Subnets", "subnets"),
     ],
-    row: |n| {
-        let subnets = Cell::number(n.items("subnets").len() as u64);
-        Row::new(n.id(), [NETWORKS.link(n), status(n), Cell::text(reach(n)), subnets])
-    },
     create: "Create network",
     empty: "No networks yet. Create one for your servers.",
     operations: &[Operation::delete("Its subnets go with it. It must have no servers or routers.")],
@@ -39,49 +35,81 @@ pub static ROUTERS: Resource = Resource {
     title: "Routers",
     noun: ("router", "routers"),
     url: "/dashboard/routers",
-    api: "/network/v2.0/routers",
-    keys: ("router", "routers"),
-    listing: OWN,
+    calls: Calls::of::<Router>(),
+    listing: Listing::Own,
     columns: &[Column("Name", "name"), Column("Status", "status"), Column("External address", "address")],
-    row: |router| Row::new(router.id(), [ROUTERS.link(router), status(router), external_address(router)]),
     create: "Create router",
     empty: "No routers yet. Create one to join networks with each other and with the outside.",
     operations: &[Operation::delete("Its subnets must be disconnected first.")],
 };
 
-fn reach(network: &Value) -> &'static str {
-    match (network["router:external"] == true, network["shared"] == true) {
+impl Item for Network {
+    fn resource() -> &'static Resource {
+        &NETWORKS
+    }
+    fn key(&self) -> &str {
+        &self.id
+    }
+    fn name(&self) -> String {
+        name_or_id(&self.name, &self.id)
+    }
+    fn status(&self) -> Option<Cell> {
+        Some(badge(&self.status))
+    }
+    fn row(&self) -> Row {
+        let subnets = Cell::number(self.subnets.len() as u64);
+        Row::new(&self.id, [NETWORKS.link(self), badge(&self.status), Cell::text(reach(self)), subnets])
+    }
+    /// The API shows an administrator the private networks of all projects.
+    fn is_listed(&self, s: &Session) -> bool {
+        self.standard.project_id == s.project_id() || self.external || self.shared
+    }
+}
+
+impl Item for Router {
+    fn resource() -> &'static Resource {
+        &ROUTERS
+    }
+    fn key(&self) -> &str {
+        &self.id
+    }
+    fn name(&self) -> String {
+        name_or_id(&self.name, &self.id)
+    }
+    fn status(&self) -> Option<Cell> {
+        Some(badge(self.status.as_str()))
+    }
+    fn row(&self) -> Row {
+        Row::new(&self.id, [ROUTERS.link(self), badge(self.status.as_str()), external_address(self)])
+    }
+}
+
+fn reach(network: &Network) -> &'static str {
+    match (network.external, network.shared) {
         (true, _) => "External",
         (_, true) => "Shared",
         _ => "Private",
     }
 }
 
-fn external_address(router: &Value) -> Cell {
-    let addresses = router["external_gateway_info"].items("external_fixed_ips");
-    Cell::list(addresses.iter().map(|address| Cell::code(address.text("ip_address"))))
+fn external_address(router: &Router) -> Cell {
+    let addresses = router.external_gateway_info.iter().flat_map(|gateway| &gateway.external_fixed_ips);
+    Cell::list(addresses.map(|address| Cell::code(address.ip_address.to_string())))
 }
 
-pub async fn ports(s: &Session, query: &str) -> Result<Vec<Value>, Fault> {
-    s.list(&format!("{PORTS}?{query}"), "ports").await
-}
-
-pub async fn subnets(s: &Session, query: &str) -> Result<Vec<Value>, Fault> {
-    s.list(&format!("{SUBNETS}?{query}"), "subnets").await
-}
-
-pub async fn external(s: &Session) -> Result<Vec<Value>, Fault> {
-    NETWORKS.query(s, "router:external=true").await
+pub async fn external(s: &Session) -> Result<Vec<Network>, Fault> {
+    Ok(s.api.list::<Network>(&[("router:external", "true")]).await?)
 }
 
 /// A port's first address.
-pub fn address_of(port: &Value) -> &str {
-    port["fixed_ips"][0].text("ip_address")
+pub fn address_of(port: &Port) -> String {
+    port.fixed_ips.first().map(|fixed| fixed.ip_address.to_string()).unwrap_or_default()
 }
 
 /// The URL of the server, router or balancer that has a port, and which of them it is.
-pub fn device_of(port: &Value) -> Cell {
-    let (owner, id) = (port.text("device_owner"), escape(port.text("device_id")));
+fn device_of(port: &Port) -> Cell {
+    let owner = port.device_owner.as_str();
+    let id = escape(&port.device_id);
     match owner.split_once(':') {
         Some(("compute", _)) => Cell::link("Server", format!("/dashboard/servers/{id}")),
         Some((_, "load_balancer")) => Cell::link("Load balancer", format!("/dashboard/balancers/{id}")),
@@ -94,22 +122,33 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     match path {
         ["networks", "new"] => create_network(s, visit).await,
         ["networks", rest @ ..] if NETWORKS.has(rest) => NETWORKS.serve(s, visit, rest).await,
-        ["networks", id] => show_network(s, &NETWORKS.get(s, id).await?).await,
-        ["networks", id, "rename"] => NETWORKS.rename(s, visit, &NETWORKS.get(s, id).await?).await,
-        ["networks", id, "subnet"] => {
-            let (page, form) =
-                NETWORKS.item_form(visit, &NETWORKS.get(s, id).await?, "Add subnet", subnet_fields());
-            submit(page, form, async |f| add_subnet(s, id, f).await).await
-        }
-        ["networks", id, "subnet", subnet] => {
-            delete_subnet(s, visit, &NETWORKS.get(s, id).await?, subnet).await
-        }
+        ["networks", id, form @ ..] => route_network(s, visit, &get::<Network>(s, id).await?, form).await,
         ["routers", "new"] => create_router(s, visit).await,
         ["routers", rest @ ..] if ROUTERS.has(rest) => ROUTERS.serve(s, visit, rest).await,
-        ["routers", id] => show_router(s, &ROUTERS.get(s, id).await?).await,
-        ["routers", id, "rename"] => ROUTERS.rename(s, visit, &ROUTERS.get(s, id).await?).await,
-        ["routers", id, "connect"] => connect(s, visit, &ROUTERS.get(s, id).await?).await,
-        ["routers", id, "disconnect", port] => disconnect(s, visit, &ROUTERS.get(s, id).await?, port).await,
+        ["routers", id, form @ ..] => route_router(s, visit, &get::<Router>(s, id).await?, form).await,
+        _ => Err(no_page()),
+    }
+}
+
+async fn route_network(s: &Session, visit: &Visit, network: &Network, form: &[&str]) -> Outcome {
+    match form {
+        [] => show_network(s, network).await,
+        ["rename"] => NETWORKS.rename(s, visit, network, &network.name).await,
+        ["subnet"] => {
+            let (page, form) = NETWORKS.item_form(visit, network, "Add subnet", subnet_fields());
+            submit(page, form, async |f| add_subnet(s, &network.id(), f).await).await
+        }
+        ["subnet", subnet] => delete_subnet(s, visit, network, &(*subnet).into()).await,
+        _ => Err(no_page()),
+    }
+}
+
+async fn route_router(s: &Session, visit: &Visit, router: &Router, form: &[&str]) -> Outcome {
+    match form {
+        [] => show_router(s, router).await,
+        ["rename"] => ROUTERS.rename(s, visit, router, &router.name).await,
+        ["connect"] => connect(s, visit, router).await,
+        ["disconnect", port] => disconnect(s, visit, router, &(*port).into()).await,
         _ => Err(no_page()),
     }
 }
@@ -126,15 +165,14 @@ fn subnet_fields() -> [Field; 2] {
     ]
 }
 
-async fn add_subnet(s: &Session, network: &str, f: &Form) -> Result<String, Fault> {
+async fn add_subnet(s: &Session, network: &IdOf<Network>, f: &Form) -> Result<String, Fault> {
     let servers: Vec<&str> = f.get("dns").split([' ', ',']).filter(|server| !server.is_empty()).collect();
-    let mut subnet =
-        json!({"network_id": network, "cidr": f.get("cidr"), "ip_version": 4, "dns_nameservers": servers});
+    let mut subnet = json!({"network_id": network.as_str(), "cidr": f.get("cidr"), "ip_version": 4, "dns_nameservers": servers});
     if f.get("cidr").contains(':') {
         subnet["ip_version"] = 6.into();
         (subnet["ipv6_address_mode"], subnet["ipv6_ra_mode"]) = ("slaac".into(), "slaac".into());
     }
-    s.send(Method::Post, SUBNETS, json!({"subnet": subnet})).await?;
+    s.api.create::<Subnet>(subnet).await?;
     Ok(NETWORKS.url_of(network))
 }
 
@@ -142,55 +180,58 @@ async fn create_network(s: &Session, visit: &Visit) -> Outcome {
     let (page, form) =
         NETWORKS.create_form(visit, [name_field().about(&["for name"])].into_iter().chain(subnet_fields()));
     submit(page, form, async |f| {
-        let network = NETWORKS.post(s, json!({"name": f.get("name")})).await?;
-        let added = add_subnet(s, network.id(), f).await;
+        let network = s.api.create::<Network>(json!({"name": f.get("name")})).await?;
+        let added = add_subnet(s, &network, f).await;
         if added.is_err() {
             // The next attempt makes a new network. If this one stays, the list shows it without a subnet.
-            let _ = s.send(Method::Delete, &NETWORKS.api_of(network.id()), Value::Null).await;
+            let _ = s.api.delete(&network).await;
         }
         added
     })
     .await
 }
 
-async fn delete_subnet(s: &Session, visit: &Visit, network: &Value, id: &str) -> Outcome {
-    let path = format!("{SUBNETS}/{}", escape(id));
-    let range = Cell::code(s.get(&path).await?["subnet"].text("cidr"));
+async fn delete_subnet(s: &Session, visit: &Visit, network: &Network, id: &IdOf<Subnet>) -> Outcome {
+    let range = Cell::code(s.api.show(id).await?.cidr);
     let (page, form) = NETWORKS.item_form(visit, network, "Delete subnet", []);
     submit(page, form.confirm("None of its addresses may be in use.", vec![range]).danger(), async |_| {
-        s.send(Method::Delete, &path, Value::Null).await?;
-        Ok(NETWORKS.url_of(network.id()))
+        s.api.delete(id).await?;
+        Ok(NETWORKS.url_of(&network.id))
     })
     .await
 }
 
-async fn show_network(s: &Session, network: &Value) -> Outcome {
-    let query = format!("network_id={}&limit={PAGE_ROWS}", escape(network.id()));
-    let subnet = |subnet: &Value| {
-        let servers = subnet.items("dns_nameservers").iter().filter_map(Value::as_str).map(Cell::code);
-        let cells =
-            [Cell::code(subnet.text("cidr")), Cell::code(subnet.text("gateway_ip")), Cell::list(servers)];
-        let delete = NETWORKS.form_button("Delete", network, &format!("subnet/{}", escape(subnet.id())));
-        let row = Row::new(subnet.id(), cells);
-        if s.may_change(subnet.text("project_id")) { row.action(delete.danger()) } else { row }
+async fn show_network(s: &Session, network: &Network) -> Outcome {
+    let subnet = |subnet: &Subnet| {
+        let gateway = subnet.gateway_ip.map(|address| address.to_string()).unwrap_or_default();
+        let servers = subnet.dns_nameservers.iter().map(|address| Cell::code(address.to_string()));
+        let row = Row::new(&subnet.id, [Cell::code(&subnet.cidr), Cell::code(gateway), Cell::list(servers)]);
+
+        let delete = NETWORKS.form_button("Delete", network, &format!("subnet/{}", escape(&subnet.id)));
+        if s.may_change(&subnet.standard.project_id) { row.action(delete.danger()) } else { row }
     };
-    let port = |port: &Value| {
+    let port = |port: &Port| {
         let cells = [
             Cell::code(address_of(port)),
-            status(port),
+            badge(port.status.as_str()),
             device_of(port),
-            Cell::code(port.text("mac_address")),
+            Cell::code(&port.mac_address),
         ];
-        Row::new(port.id(), cells)
+        Row::new(&port.id, cells)
     };
-    let (subnets, ports) = (subnets(s, &query).await?, ports(s, &query).await?);
+
+    let limit = PAGE_ROWS.to_string();
+    let query = [("network_id", network.key()), ("limit", limit.as_str())];
+    let subnets = s.api.list::<Subnet>(&query).await?;
+    let ports = s.api.list::<Port>(&query).await?;
+
     let title =
         if ports.len() < PAGE_ROWS { "Ports".to_owned() } else { format!("The first {PAGE_ROWS} ports") };
     let columns = ["Range", "Gateway", "Name servers"].map(|c| Column(c, ""));
     let mut table = Table::new("subnets", &columns, subnets.iter().map(subnet));
-    let is_changeable = s.may_change(network.text("project_id"));
+    let is_changeable = s.may_change(&network.standard.project_id);
     // An external network names its subnets to all projects, but shows them only if it is shared.
-    if !is_changeable && !network.items("subnets").is_empty() {
+    if !is_changeable && !network.subnets.is_empty() {
         table = table.empty("Its subnets are hidden: the network belongs to another project.");
     }
     let ports = Table::new(
@@ -200,14 +241,14 @@ async fn show_network(s: &Session, network: &Value) -> Outcome {
     );
     let facts = vec![
         ("Reach", Cell::text(reach(network))),
-        ("MTU", Cell::text(network["mtu"].to_string())),
-        ("ID", Cell::code(network.id())),
+        ("MTU", Cell::text(network.mtu.to_string())),
+        ("ID", Cell::code(&network.id)),
     ];
     let mut page = NETWORKS.item_page(network).with(Block::Facts(facts));
     let mut subnets = Section::new("Subnets").with(table);
     if is_changeable {
         let rename = NETWORKS.form_button("Rename", network, "rename");
-        page = page.menu([rename, NETWORKS.delete_button(network.id())]);
+        page = page.menu([rename, NETWORKS.delete_button(&network.id)]);
         subnets = subnets.action(NETWORKS.form_button("Add subnet", network, "subnet"));
     }
     Ok(page.with(subnets).with(Section::new(title).with(ports)).into())
@@ -217,40 +258,42 @@ async fn create_router(s: &Session, visit: &Visit) -> Outcome {
     let external = external(s).await?;
     let gateway = Field::select("network", "Gateway to", choices(&external)).optional();
     let (page, form) =
-        ROUTERS.create_form(visit, [name_field(), gateway.value(external.first().map_or("", Json::id))]);
+        ROUTERS.create_form(visit, [name_field(), gateway.value(external.first().map_or("", Item::key))]);
     submit(page, form, async |f| {
         let gateway = f.given("network").map(|network| json!({"network_id": network}));
-        let router =
-            ROUTERS.post(s, json!({"name": f.get("name"), "external_gateway_info": gateway})).await?;
-        Ok(ROUTERS.url_of(router.id()))
+        let router = without_nulls(json!({"name": f.get("name"), "external_gateway_info": gateway}));
+        let id = s.api.create::<Router>(router).await?;
+        Ok(ROUTERS.url_of(&id))
     })
     .await
 }
 
 /// A router's ports, without its gateway.
-pub async fn interfaces(s: &Session, router: &Value) -> Result<Vec<Value>, Fault> {
-    let mut ports = ports(s, &format!("device_id={}", escape(router.id()))).await?;
-    ports.retain(|port| port.text("device_owner").contains("interface"));
+pub async fn interfaces(s: &Session, router: &Router) -> Result<Vec<Port>, Fault> {
+    let mut ports = s.api.list::<Port>(&[("device_id", router.key())]).await?;
+    ports.retain(|port| port.device_owner.contains("interface"));
     Ok(ports)
 }
 
-async fn show_router(s: &Session, router: &Value) -> Outcome {
+async fn show_router(s: &Session, router: &Router) -> Outcome {
     let mut rows = Vec::new();
     for port in interfaces(s, router).await? {
-        let cells = [NETWORKS.link_to(s, port.text("network_id")).await, Cell::code(address_of(&port))];
+        let cells = [NETWORKS.link_to(s, &port.network_id).await, Cell::code(address_of(&port))];
         let disconnect =
-            ROUTERS.form_button("Disconnect", router, &format!("disconnect/{}", escape(port.id())));
-        rows.push(Row::new(port.id(), cells).action(disconnect));
+            ROUTERS.form_button("Disconnect", router, &format!("disconnect/{}", escape(&port.id)));
+        rows.push(Row::new(&port.id, cells).action(disconnect));
     }
     let table = Table::new("subnets", &[Column("Network", ""), Column("Address", "")], rows);
+
+    let gateway = router.external_gateway_info.as_ref().map_or("", |gateway| &gateway.network_id);
     let facts = vec![
-        ("Gateway to", NETWORKS.link_to(s, router["external_gateway_info"].text("network_id")).await),
+        ("Gateway to", NETWORKS.link_to(s, gateway).await),
         ("External address", external_address(router)),
-        ("ID", Cell::code(router.id())),
+        ("ID", Cell::code(&router.id)),
     ];
     let page = ROUTERS
         .item_page(router)
-        .menu([ROUTERS.form_button("Rename", router, "rename"), ROUTERS.delete_button(router.id())])
+        .menu([ROUTERS.form_button("Rename", router, "rename"), ROUTERS.delete_button(&router.id)])
         .with(Block::Facts(facts))
         .with(
             Section::new("Subnets")
@@ -260,26 +303,30 @@ async fn show_router(s: &Session, router: &Value) -> Outcome {
     Ok(page.into())
 }
 
-async fn connect(s: &Session, visit: &Visit, router: &Value) -> Outcome {
-    let (networks, subnets) = (NETWORKS.all(s).await?, subnets(s, "project_id={project}").await?);
-    let label = |subnet: &Value| {
-        let network = networks.iter().find(|network| network.id() == subnet.text("network_id"));
-        format!("{} of {}", subnet.text("cidr"), network.map_or(subnet.text("network_id"), Json::name))
+async fn connect(s: &Session, visit: &Visit, router: &Router) -> Outcome {
+    let networks = all::<Network>(s).await?;
+    let subnets = s.api.list::<Subnet>(&[("project_id", s.project_id())]).await?;
+
+    let label = |subnet: &Subnet| {
+        let network = networks.iter().find(|network| network.id == subnet.network_id);
+        format!("{} of {}", subnet.cidr, network.map_or(subnet.network_id.clone(), Item::name))
     };
-    let field = Field::select("subnet", "Subnet", subnets.iter().map(|subnet| (subnet.id(), label(subnet))));
+    let field = Field::select("subnet", "Subnet", subnets.iter().map(|subnet| (&subnet.id, label(subnet))));
     let (page, form) = ROUTERS.item_form(visit, router, "Connect subnet", [field]);
-    submit(page, form, async |f| change(s, router, "add", json!({"subnet_id": f.get("subnet")})).await).await
+    submit(page, form, async |f| {
+        s.api.add_router_interface(&router.id(), RouterInterface::Subnet(&f.get("subnet").into())).await?;
+        Ok(ROUTERS.url_of(&router.id))
+    })
+    .await
 }
 
-async fn disconnect(s: &Session, visit: &Visit, router: &Value, port: &str) -> Outcome {
-    let address = Cell::code(address_of(&s.get(&format!("{PORTS}/{}", escape(port))).await?["port"]));
+async fn disconnect(s: &Session, visit: &Visit, router: &Router, port: &IdOf<Port>) -> Outcome {
+    let address = Cell::code(address_of(&s.api.show(port).await?));
     let (page, form) = ROUTERS.item_form(visit, router, "Disconnect subnet", []);
     let form = form.confirm("The subnet's servers lose this gateway.", vec![address]);
-    submit(page, form, async |_| change(s, router, "remove", json!({"port_id": port})).await).await
-}
-
-async fn change(s: &Session, router: &Value, verb: &str, interface: Value) -> Result<String, Fault> {
-    s.send(Method::Put, &format!("{}/{verb}_router_interface", ROUTERS.api_of(router.id())), interface)
-        .await?;
-    Ok(ROUTERS.url_of(router.id()))
+    submit(page, form, async |_| {
+        s.api.remove_router_interface(&router.id(), RouterInterface::Port(port)).await?;
+        Ok(ROUTERS.url_of(&router.id))
+    })
+    .await
 }

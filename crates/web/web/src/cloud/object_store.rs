@@ -1,14 +1,12 @@
 //! A project's buckets, and a user's keys for them.
 
-use super::json::Json;
 use super::resource::{Outcome, no_page, submit};
 use super::session::{ObjectStore, Session};
 use crate::buckets::{Account, Buckets};
 use crate::format::escape;
 use crate::{Action, Block, Cell, Column, Form, LocalFuture, NavGroup, Page, Response, Row, Table, Visit};
 use http::{Body, Client, Reply};
-use http_core::{Fault, Method};
-use serde_json::{Value, json};
+use http_core::Fault;
 use std::time::Duration;
 
 const BUCKETS: &str = "/dashboard/buckets";
@@ -29,7 +27,8 @@ impl Account for Swift<'_> {
         mut file: Option<Body>,
     ) -> LocalFuture<'a, Result<Reply, Fault>> {
         Box::pin(async move {
-            let reply = self.0.relay(method, path, &[("x-auth-token", &self.1.token)], file.as_mut()).await;
+            let token = self.1.api.token();
+            let reply = self.0.relay(method, path, &[("x-auth-token", &token)], file.as_mut()).await;
             if let Some(rest) = file {
                 rest.refuse().await;
             }
@@ -49,26 +48,21 @@ fn client(store: &ObjectStore, project: &str) -> Option<Client> {
 }
 
 pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&str]) -> Outcome {
-    let api = format!("/identity/v3/users/{}/credentials/OS-EC2", s.user_id);
     match path {
         ["buckets", rest @ ..] => {
-            let client = client(&store, &s.project_id)
+            let client = client(&store, s.project_id())
                 .ok_or(Fault::new(502, "The catalog's object store is not one of `loligo s3 join-cloud`."))?;
             Buckets { account: &Swift(client, s), root: BUCKETS }.route(visit, rest).await
         }
         [_] if visit.is_post() => {
-            let made = s.send(Method::Post, &api, json!({"tenant_id": s.project_id})).await?;
-            Ok(Response::Redirect(format!("{KEYS}/{}", escape(made["credential"].text("access")))))
+            let key = s.api.create_ec2_key().await?;
+            Ok(Response::Redirect(format!("{KEYS}/{}", escape(&key.access))))
         }
         [_] => {
-            let keys = s
-                .list(&api, "credentials")
-                .await?
-                .into_iter()
-                .filter(|key| key.text("tenant_id") == s.project_id);
-            let rows = keys.map(|key| {
-                let (access, url) = (key.text("access"), format!("{KEYS}/{}", escape(key.text("access"))));
-                Row::new(access, [Cell::link(access, &url)])
+            let keys = s.api.ec2_keys().await?;
+            let rows = keys.iter().filter(|key| key.tenant_id == s.project_id()).map(|key| {
+                let url = format!("{KEYS}/{}", escape(&key.access));
+                Row::new(&key.access, [Cell::link(&key.access, &url)])
                     .action(Action::link("Delete", url + "/delete").danger())
             });
             let table = Table::new("keys", &[Column("Access key", "")], rows)
@@ -76,13 +70,13 @@ pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&
             Ok(Page::new("S3 keys").action(Action::post("Create key", KEYS).primary()).with(table).into())
         }
         [_, access] => {
-            let key = &s.get(&format!("{api}/{}", escape(access))).await?["credential"];
+            let key = s.api.ec2_key(&(*access).into()).await?;
             let endpoint = store.swift.split("/swift/").next().unwrap_or_default();
             let facts = [
                 ("Endpoint", endpoint),
                 ("Region", "us-east-1"),
-                ("Access key", key.text("access")),
-                ("Secret key", key.text("secret")),
+                ("Access key", key.access.as_str()),
+                ("Secret key", key.secret.as_str()),
             ];
             Ok(Page::new("S3 key")
                 .under("S3 keys", KEYS)
@@ -93,9 +87,8 @@ pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&
             let form = Form::new(visit, "Delete", [])
                 .confirm("Delete this key? It stops working within a minute.", vec![Cell::code(*access)]);
             submit(Page::new("Delete key"), form.danger().cancel(KEYS), async |_| {
-                s.send(Method::Delete, &format!("{api}/{}", escape(access)), Value::Null)
-                    .await
-                    .map(|_| KEYS.to_owned())
+                s.api.delete_ec2_key(&(*access).into()).await?;
+                Ok(KEYS.to_owned())
             })
             .await
         }

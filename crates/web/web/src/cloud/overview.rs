@@ -2,53 +2,51 @@
 
 use super::access::FLOATING;
 use super::images::IMAGES;
-use super::json::Json;
 use super::networks::NETWORKS;
-use super::resource::{Outcome, Resource, status};
+use super::resource::{Outcome, Resource};
 use super::servers::SERVERS;
 use super::session::Session;
 use super::volumes::{self, BACKUPS, SNAPSHOTS, VOLUMES};
 use crate::format::{bytes, count};
 use crate::{Action, Block, Cell, Live, Meter, Page, Section, Tone, Work};
-use serde_json::Value;
+use cloud_client::{Query, QuotaService};
 use std::collections::BTreeSet;
 
 const NEWEST_SERVERS: usize = 6;
 /// Entries of the strip.
 const WORK_MAX: usize = 8;
 
-/// A negative limit is none.
-fn meter(label: &str, of: &Resource, used: &Value, limit: &Value, format: fn(u64) -> String) -> Meter {
-    Meter {
-        label: Cell::link(label, of.url),
-        used: used.as_u64().unwrap_or(0),
-        limit: limit.as_u64(),
-        format,
-    }
+fn meter(label: &str, of: &Resource, used: u64, limit: Option<u64>, format: fn(u64) -> String) -> Meter {
+    Meter { label: Cell::link(label, of.url), used, limit, format }
 }
 
 pub async fn page(s: &Session) -> Outcome {
-    let compute = &s.get("/compute/v2.1/limits").await?["limits"]["absolute"];
-    let volume = &s.get("/volume/v3/{project}/limits").await?["limits"]["absolute"];
-    let network = &s.get("/network/v2.0/quotas/{project}/details").await?["quota"];
-    let (mib, gib) = (|n: u64| bytes(n.saturating_mul(1 << 20)), |n: u64| bytes(n.saturating_mul(1 << 30)));
+    let compute = s.api.compute_limits().await?;
+    let volume = s.api.volume_limits().await?;
+    let network = s.api.quotas(QuotaService::Network, &s.api.project).await?;
+
+    let mib = |n: u64| bytes(n.saturating_mul(1 << 20));
+    let gib = |n: u64| bytes(n.saturating_mul(1 << 30));
+    let network_meter = |of: &Resource, name: &str| {
+        let quota = network.get(name);
+        let used = quota.and_then(|quota| u64::try_from(quota.used).ok()).unwrap_or(0);
+        // A negative limit is none.
+        let limit = quota.and_then(|quota| u64::try_from(quota.limit).ok());
+        meter(of.title, of, used, limit, count)
+    };
     let meters = vec![
-        meter("Servers", &SERVERS, &compute["totalInstancesUsed"], &compute["maxTotalInstances"], count),
-        meter("vCPUs", &SERVERS, &compute["totalCoresUsed"], &compute["maxTotalCores"], count),
-        meter("Memory", &SERVERS, &compute["totalRAMUsed"], &compute["maxTotalRAMSize"], mib),
-        meter("Disk space", &VOLUMES, &volume["totalGigabytesUsed"], &volume["maxTotalVolumeGigabytes"], gib),
-        meter("Volumes", &VOLUMES, &volume["totalVolumesUsed"], &volume["maxTotalVolumes"], count),
-        meter("Snapshots", &SNAPSHOTS, &volume["totalSnapshotsUsed"], &volume["maxTotalSnapshots"], count),
-        meter("Networks", &NETWORKS, &network["network"]["used"], &network["network"]["limit"], count),
-        meter(
-            FLOATING.title,
-            &FLOATING,
-            &network["floatingip"]["used"],
-            &network["floatingip"]["limit"],
-            count,
-        ),
+        meter("Servers", &SERVERS, compute.servers_used, compute.servers_max, count),
+        meter("vCPUs", &SERVERS, compute.cores_used, compute.cores_max, count),
+        meter("Memory", &SERVERS, compute.ram_mib_used, compute.ram_mib_max, mib),
+        meter("Disk space", &VOLUMES, volume.gib_used, volume.gib_max, gib),
+        meter("Volumes", &VOLUMES, volume.volumes_used, volume.volumes_max, count),
+        meter("Snapshots", &SNAPSHOTS, volume.snapshots_used, volume.snapshots_max, count),
+        network_meter(&NETWORKS, "network"),
+        network_meter(&FLOATING, "floatingip"),
     ];
-    let newest = SERVERS.query(s, &format!("limit={NEWEST_SERVERS}")).await?;
+
+    let limit = NEWEST_SERVERS.to_string();
+    let newest = (SERVERS.calls.list)(s, &[("limit", limit.as_str())]).await?;
     let servers = Section::new("Newest servers").action(Action::link("All servers", SERVERS.url));
     let page = Page::new("Overview")
         .live(Live::OnChange)
@@ -60,23 +58,36 @@ pub async fn page(s: &Session) -> Outcome {
 
 /// Failed work comes first. A service that refuses adds nothing: the page itself matters more.
 pub async fn work(s: &Session) -> Vec<Work> {
-    let latest = "sort_key=updated_at&sort_dir=desc";
-    let own_latest = format!("owner={{project}}&{latest}");
-    let mut lists = vec![(&SERVERS, "task_state=*"), (&SERVERS, "status=ERROR"), (&IMAGES, &*own_latest)];
-    // The volume service gives no time of update to what it is still creating.
-    lists.extend(
-        [&VOLUMES, &SNAPSHOTS, &BACKUPS].into_iter().flat_map(|of| [(of, "status=creating"), (of, latest)]),
-    );
-    let (mut failed, mut running, mut listed) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for (resource, query) in lists {
-        let items = resource.query(s, &format!("{query}&limit={WORK_MAX}")).await.unwrap_or_default();
-        for item in items.iter().filter(|item| listed.insert(item.id().to_owned())) {
-            let (subject, state) = (resource.link(item), status(item));
+    let latest = [("sort_key", "updated_at"), ("sort_dir", "desc")];
+    let own_latest = [("owner", s.project_id()), latest[0], latest[1]];
+    let mut lists: Vec<(&Resource, Query<'_>)> = vec![
+        (&SERVERS, &[("task_state", "*")][..]),
+        (&SERVERS, &[("status", "ERROR")][..]),
+        (&IMAGES, &own_latest[..]),
+    ];
+    for resource in [&VOLUMES, &SNAPSHOTS, &BACKUPS] {
+        // The volume service gives no time of update to what it is still creating.
+        lists.push((resource, &[("status", "creating")]));
+        lists.push((resource, &latest));
+    }
+
+    let limit = WORK_MAX.to_string();
+    let mut failed = Vec::new();
+    let mut running = Vec::new();
+    let mut listed = BTreeSet::new();
+    for (resource, filter) in lists {
+        let mut query = filter.to_vec();
+        query.push(("limit", limit.as_str()));
+        let items = (resource.calls.list)(s, &query).await.unwrap_or_default();
+
+        for item in items.iter().filter(|item| listed.insert(item.key().to_owned())) {
+            let Some(state) = item.status() else { continue };
+            let subject = resource.link(&**item);
             match state {
                 Cell::Badge(_, Tone::Busy) => running.push(Work { subject, state, reason: String::new() }),
                 Cell::Badge(_, Tone::Bad) if failed.len() < WORK_MAX => {
-                    let reason = match item["fault"].text("message") {
-                        "" => volumes::failure(s, item.id()).await,
+                    let reason = match item.failure().unwrap_or_default() {
+                        "" => volumes::failure(s, item.key()).await,
                         message => message.to_owned(),
                     };
                     failed.push(Work { subject, state, reason });

@@ -1,47 +1,56 @@
 //! The forms that make and change a server.
 
-use super::access::{self, FLOATING, GROUPS, KEYS};
+use super::access;
 use super::images::{self, IMAGES};
-use super::json::Json;
-use super::networks::{self, NETWORKS};
-use super::resource::{Outcome, choices, name_field, submit};
+use super::item::{Item, all, choices, get, without_nulls};
+use super::networks;
+use super::resource::{Outcome, name_field, submit};
 use super::servers::SERVERS;
 use super::session::Session;
-use super::volumes::VOLUMES;
-use crate::format::{bytes, escape};
+use crate::format::bytes;
 use crate::{Cell, Field, Visit};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http_core::{Fault, Method};
-use serde_json::{Value, json};
+use cloud_api::compute::actions::CreateImage;
+use cloud_api::compute::flavors::Flavor;
+use cloud_api::compute::keypairs::KeyPairSummary;
+use cloud_api::compute::servers::Server;
+use cloud_api::network::floating::FloatingIp;
+use cloud_api::network::groups::Group;
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
+use cloud_api::volume::views::Volume;
+use cloud_client::{Resource as _, ServerAction};
+use http_core::Fault;
+use serde_json::json;
 
 async fn flavor_field(s: &Session) -> Result<Field, Fault> {
-    let mut flavors = s.list("/compute/v2.1/flavors/detail", "flavors").await?;
-    flavors.sort_by_key(|f| ["ram", "vcpus", "disk"].map(|key| f.number(key)));
-    let label = |f: &Value| {
-        format!(
-            "{}: {} vCPU, {} memory, {} GiB disk",
-            f.name(),
-            f["vcpus"],
-            bytes(f.number("ram") << 20),
-            f["disk"]
-        )
-    };
-    let field = Field::select("flavor", "Flavor", flavors.iter().map(|f| (f.id(), label(f))));
+    let mut flavors = s.api.list::<Flavor>(&[]).await?;
+    flavors.sort_by_key(|flavor| (flavor.ram_mib, flavor.vcpus, flavor.disk_gib));
+
+    let choices = flavors.iter().map(|Flavor { summary, vcpus, ram_mib, disk_gib, .. }| {
+        let memory = bytes(ram_mib << 20);
+        (summary.id.as_str(), format!("{}: {vcpus} vCPU, {memory} memory, {disk_gib} GiB disk", summary.name))
+    });
+    let field = Field::select("flavor", "Flavor", choices);
     Ok(field.hint(if flavors.is_empty() { "There is none yet. An administrator makes them." } else { "" }))
 }
 
 /// An optional choice that defaults to the first.
-fn first_of(name: &'static str, label: &'static str, items: &[Value]) -> Field {
-    Field::select(name, label, choices(items)).optional().value(items.first().map_or("", Json::id))
+fn first_of<T: Item>(name: &'static str, label: &'static str, items: &[T]) -> Field {
+    Field::select(name, label, choices(items)).optional().value(items.first().map_or("", Item::key))
 }
 
 pub async fn create(s: &Session, visit: &Visit) -> Outcome {
-    let (images, keys, groups) = (images::bootable(s).await?, KEYS.all(s).await?, GROUPS.all(s).await?);
-    let mut networks = NETWORKS.all(s).await?;
-    networks.retain(|n| n["router:external"] != true || n["shared"] == true);
-    networks.sort_by_key(|n| n.text("project_id") != s.project_id);
-    let default_group = groups.iter().find(|group| group.name() == "default").map_or("", Json::id);
+    let images = images::bootable(s).await?;
+    let keys = all::<KeyPairSummary>(s).await?;
+    let groups = all::<Group>(s).await?;
+    let default_group = groups.iter().find(|group| group.name == "default").map_or("", Item::key);
+
+    let mut networks = all::<Network>(s).await?;
+    networks.retain(|network| !network.external || network.shared);
+    networks.sort_by_key(|network| network.standard.project_id != s.project_id());
+
     let fields = [
         name_field(),
         Field::select("image", "Image", choices(&images)).hint(if images.is_empty() {
@@ -82,104 +91,116 @@ pub async fn create(s: &Session, visit: &Visit) -> Outcome {
                 }]);
             }
         }
-        let made = SERVERS.post(s, server).await?;
-        Ok(if f.number("count") == Some(1) { SERVERS.url_of(made.id()) } else { SERVERS.url.to_owned() })
+
+        let id = s.api.create::<Server>(without_nulls(server)).await?;
+        Ok(if f.number("count") == Some(1) { SERVERS.url_of(&id) } else { SERVERS.url.to_owned() })
     })
     .await
 }
 
-pub async fn resize(s: &Session, visit: &Visit, server: &Value) -> Outcome {
+pub async fn resize(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     let field = flavor_field(s).await?.hint("The server restarts. Then confirm or revert the resize.");
     let (page, form) = SERVERS.item_form(visit, server, "Resize", [field]);
     submit(page, form, async |f| {
-        SERVERS.act(s, server.id(), json!({"resize": {"flavorRef": f.get("flavor")}})).await
+        s.api.act_on_server(&server.id(), ServerAction::Resize(&f.get("flavor").into())).await?;
+        Ok(SERVERS.url_of(&server.id))
     })
     .await
 }
 
-pub async fn save_image(s: &Session, visit: &Visit, server: &Value) -> Outcome {
+pub async fn save_image(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     let (page, form) = SERVERS.item_form(visit, server, "Save as image", [name_field()]);
     submit(page, form, async |f| {
-        SERVERS.act(s, server.id(), json!({"createImage": {"name": f.get("name")}})).await?;
+        let image = CreateImage { name: f.get("name").to_owned(), metadata: Default::default() };
+        s.api.create_server_image(&server.id(), &image).await?;
         Ok(IMAGES.url.to_owned())
     })
     .await
 }
 
-pub async fn attach(s: &Session, visit: &Visit, server: &Value) -> Outcome {
-    let volumes = VOLUMES.query(s, "status=available&sort_key=name&sort_dir=asc").await?;
+pub async fn attach(s: &Session, visit: &Visit, server: &Server) -> Outcome {
+    let query = [("status", "available"), ("sort_key", "name"), ("sort_dir", "asc")];
+    let volumes = s.api.list::<Volume>(&query).await?;
+
     let hint = if volumes.is_empty() { "None is available. Create one under Volumes." } else { "" };
     let field = Field::select("volume", "Volume", choices(&volumes)).hint(hint);
     let (page, form) = SERVERS.item_form(visit, server, "Attach volume", [field]);
     submit(page, form, async |f| {
-        let path = format!("{}/os-volume_attachments", SERVERS.api_of(server.id()));
-        s.send(Method::Post, &path, json!({"volumeAttachment": {"volumeId": f.get("volume")}})).await?;
-        Ok(SERVERS.url_of(server.id()))
+        s.api.attach_volume(&server.id(), &f.get("volume").into()).await?;
+        Ok(SERVERS.url_of(&server.id))
     })
     .await
 }
 
-pub async fn detach(s: &Session, visit: &Visit, server: &Value, volume: &str) -> Outcome {
-    let name = Cell::text(VOLUMES.get(s, volume).await?.name());
+pub async fn detach(s: &Session, visit: &Visit, server: &Server, volume: &str) -> Outcome {
+    let volume = get::<Volume>(s, volume).await?;
+
     let (page, form) = SERVERS.item_form(visit, server, "Detach volume", []);
-    submit(page, form.confirm("Unmount it in the guest first. Its data stays.", vec![name]), async |_| {
-        let path = format!("{}/os-volume_attachments/{}", SERVERS.api_of(server.id()), escape(volume));
-        s.send(Method::Delete, &path, Value::Null).await?;
-        Ok(SERVERS.url_of(server.id()))
+    let form =
+        form.confirm("Unmount it in the guest first. Its data stays.", vec![Cell::text(volume.name())]);
+    submit(page, form, async |_| {
+        s.api.detach_volume(&server.id(), &volume.id).await?;
+        Ok(SERVERS.url_of(&server.id))
     })
     .await
 }
 
 /// Sets the groups of all its ports that have port security.
-pub async fn groups(s: &Session, visit: &Visit, server: &Value) -> Outcome {
-    let mut ports = networks::ports(s, &format!("device_id={}", escape(server.id()))).await?;
-    ports.retain(|port| port["port_security_enabled"] != false);
+pub async fn groups(s: &Session, visit: &Visit, server: &Server) -> Outcome {
+    let mut ports = s.api.list::<Port>(&[("device_id", server.key())]).await?;
+    ports.retain(|port| port.port_security_enabled);
     if ports.is_empty() {
         return Err(Fault::conflict("This server has no port that security groups apply to."));
     }
-    let current = ports.iter().flat_map(|port| port.items("security_groups")).filter_map(Value::as_str);
+
+    let current = ports.iter().flat_map(|port| &port.security_groups);
     // An administrator may be in another project. A group that is not offered would be removed unseen.
-    let groups = GROUPS.query(s, &format!("project_id={}", escape(server.text("tenant_id")))).await?;
+    let groups = s.api.list::<Group>(&[("project_id", server.project.as_str())]).await?;
     let mut offered = choices(&groups);
     for id in current.clone() {
-        if !offered.iter().any(|(known, _)| *known == id) {
-            offered.push((id, id));
+        if !offered.iter().any(|(known, _)| *known == id.as_str()) {
+            offered.push((id.as_str(), id.clone()));
         }
     }
+
     let field = Field::checks("groups", "Security groups", offered)
         .hint("They apply to all of the server's ports. Without one, no traffic passes.");
     let (page, form) =
         SERVERS.item_form(visit, server, "Set security groups", [current.fold(field, Field::value)]);
     submit(page, form, async |f| {
         for port in &ports {
-            let path = format!("{}/{}", networks::PORTS, escape(port.id()));
-            s.send(Method::Put, &path, json!({"port": {"security_groups": f.all("groups")}})).await?;
+            s.api.update(&port.id(), json!({"security_groups": f.all("groups")})).await?;
         }
-        Ok(SERVERS.url_of(server.id()))
+        Ok(SERVERS.url_of(&server.id))
     })
     .await
 }
 
-pub async fn floating(s: &Session, visit: &Visit, server: &Value) -> Outcome {
-    let ports = networks::ports(s, &format!("device_id={}", escape(server.id()))).await?;
-    let (mut free, external) = (FLOATING.all(s).await?, networks::external(s).await?);
-    free.retain(|address| address["port_id"].is_null() && address.items("port_forwardings").is_empty());
-    let sources = (free.iter().map(|address| (address.id(), address.name().to_owned())))
-        .chain(external.iter().map(|network| (network.id(), format!("A new one from {}", network.name()))));
+pub async fn floating(s: &Session, visit: &Visit, server: &Server) -> Outcome {
+    let ports = s.api.list::<Port>(&[("device_id", server.key())]).await?;
+    let mut free = all::<FloatingIp>(s).await?;
+    free.retain(|address| address.port_id.is_none() && address.port_forwardings.is_empty());
+    let external = networks::external(s).await?;
+
+    let new_ones =
+        external.iter().map(|network| (network.key(), format!("A new one from {}", network.name())));
+    let sources = choices(&free).into_iter().chain(new_ones);
+    let targets = ports.iter().map(|port| (port.id.as_str(), networks::address_of(port)));
     let fields = [
         Field::select("address", "Floating address", sources).hint(access::external_hint(&external)),
-        Field::select("port", "Leads to", ports.iter().map(|port| (port.id(), networks::address_of(port))))
-            .hint("Its network needs a router with a gateway."),
+        Field::select("port", "Leads to", targets).hint("Its network needs a router with a gateway."),
     ];
+
     let (page, form) = SERVERS.item_form(visit, server, "Add floating address", fields);
     submit(page, form, async |f| {
-        let (source, port) = (f.get("address"), f.get("port"));
-        if external.iter().any(|network| network.id() == source) {
-            FLOATING.post(s, json!({"floating_network_id": source, "port_id": port})).await?;
+        let source = f.get("address");
+        let port = f.get("port");
+        if external.iter().any(|network| network.id == source) {
+            s.api.create::<FloatingIp>(json!({"floating_network_id": source, "port_id": port})).await?;
         } else {
-            FLOATING.put(s, source, json!({"port_id": port})).await?;
+            s.api.update::<FloatingIp>(&source.into(), json!({"port_id": port})).await?;
         }
-        Ok(SERVERS.url_of(server.id()))
+        Ok(SERVERS.url_of(&server.id))
     })
     .await
 }

@@ -1,19 +1,24 @@
 //! Servers: their list, page, console and log. `server_forms` has their forms.
 
 use super::images::IMAGES;
-use super::json::Json;
-use super::resource::{Listing, Operation, Outcome, Resource, no_page, status};
+use super::item::{Calls, Item, badge, get, name_or_id};
+use super::resource::{Listing, Operation, Outcome, Resource, no_page};
 use super::server_forms;
 use super::session::Session;
 use super::volumes::VOLUMES;
 use crate::format::{bytes, escape, words};
 use crate::{Action, Block, Cell, Column, Html, Live, Page, Response, Row, Section, Table, Tone, Visit};
 use askama::Template;
-use http_core::Method;
-use serde_json::{Value, json};
+use cloud_api::compute::actions::RebootType;
+use cloud_api::compute::history::ActionSummary;
+use cloud_api::compute::servers::{Server, ServerStatus};
+use cloud_api::volume::views::Volume;
+use cloud_client::{Resource as _, ServerAction};
+use http_core::Fault;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+const HISTORY_ROWS: usize = 10;
 const LOG_LINES: u32 = 1000;
 /// A guest's output is no commit, so the log's page asks by the clock.
 const LOG_PERIOD: Duration = Duration::from_secs(3);
@@ -22,60 +27,55 @@ const fn action(
     name: &'static str,
     label: &'static str,
     warning: &'static str,
-    body: fn() -> Value,
+    action: ServerAction<'static>,
 ) -> Operation {
-    Operation { name, label, warning, body: Some(body) }
+    Operation { name, label, warning, action: Some(action) }
 }
 
-const START: Operation = action("start", "Start", "The guest boots.", || json!({"os-start": null}));
-const STOP: Operation =
-    action("stop", "Stop", "The guest shuts down. Its disks stay.", || json!({"os-stop": null}));
+const START: Operation = action("start", "Start", "The guest boots.", ServerAction::Start);
+const STOP: Operation = action("stop", "Stop", "The guest shuts down. Its disks stay.", ServerAction::Stop);
 const REBOOT: Operation =
-    action("reboot", "Reboot", "The guest is asked to restart.", || json!({"reboot": {"type": "SOFT"}}));
+    action("reboot", "Reboot", "The guest is asked to restart.", ServerAction::Reboot(RebootType::Soft));
+const RESET: Operation = action(
+    "reset",
+    "Reset",
+    "The guest loses what it has not written.",
+    ServerAction::Reboot(RebootType::Hard),
+);
+const PAUSE: Operation = action("pause", "Pause", "The guest stands still, in memory.", ServerAction::Pause);
+const UNPAUSE: Operation = action("unpause", "Continue", "The guest runs on.", ServerAction::Unpause);
+const RESUME: Operation = action("resume", "Resume", "The guest runs on.", ServerAction::Resume);
+const SHELVE: Operation =
+    action("shelve", "Shelve", "The guest shuts down, and leaves its host.", ServerAction::Shelve);
+const UNSHELVE: Operation =
+    action("unshelve", "Unshelve", "The server gets a host, and boots.", ServerAction::Unshelve);
+const CONFIRM: Operation =
+    action("confirm", "Confirm resize", "The new flavor stays.", ServerAction::ConfirmResize);
+const REVERT: Operation =
+    action("revert", "Revert resize", "The old flavor comes back.", ServerAction::RevertResize);
 const DELETE: Operation =
     Operation::delete("Disks that were made with a server go with it. This cannot be undone.");
 
 /// The operations of one server, each with the statuses in which it is offered.
-const OPERATIONS: &[(Operation, &[&str])] = &[
-    (START, &["SHUTOFF"]),
-    (STOP, &["ACTIVE", "ERROR"]),
-    (REBOOT, &["ACTIVE"]),
-    (
-        action(
-            "reset",
-            "Reset",
-            "The guest loses what it has not written.",
-            || json!({"reboot": {"type": "HARD"}}),
-        ),
-        &["ACTIVE", "PAUSED", "ERROR", "REBOOT"],
-    ),
-    (action("pause", "Pause", "The guest stands still, in memory.", || json!({"pause": null})), &["ACTIVE"]),
-    (action("unpause", "Continue", "The guest runs on.", || json!({"unpause": null})), &["PAUSED"]),
-    (action("resume", "Resume", "The guest runs on.", || json!({"resume": null})), &["SUSPENDED"]),
-    (
-        action("shelve", "Shelve", "The guest shuts down, and leaves its host.", || json!({"shelve": null})),
-        &["ACTIVE", "SHUTOFF"],
-    ),
-    (
-        action("unshelve", "Unshelve", "The server gets a host, and boots.", || json!({"unshelve": null})),
-        &["SHELVED", "SHELVED_OFFLOADED"],
-    ),
-    (
-        action("confirm", "Confirm resize", "The new flavor stays.", || json!({"confirmResize": null})),
-        &["VERIFY_RESIZE"],
-    ),
-    (
-        action("revert", "Revert resize", "The old flavor comes back.", || json!({"revertResize": null})),
-        &["VERIFY_RESIZE"],
-    ),
+const OPERATIONS: &[(Operation, &[ServerStatus])] = &[
+    (START, &[ServerStatus::Shutoff]),
+    (STOP, &[ServerStatus::Active, ServerStatus::Error]),
+    (REBOOT, &[ServerStatus::Active]),
+    (RESET, &[ServerStatus::Active, ServerStatus::Paused, ServerStatus::Error, ServerStatus::Reboot]),
+    (PAUSE, &[ServerStatus::Active]),
+    (UNPAUSE, &[ServerStatus::Paused]),
+    (RESUME, &[ServerStatus::Suspended]),
+    (SHELVE, &[ServerStatus::Active, ServerStatus::Shutoff]),
+    (UNSHELVE, &[ServerStatus::Shelved, ServerStatus::ShelvedOffloaded]),
+    (CONFIRM, &[ServerStatus::VerifyResize]),
+    (REVERT, &[ServerStatus::VerifyResize]),
 ];
 
 pub static SERVERS: Resource = Resource {
     title: "Servers",
     noun: ("server", "servers"),
     url: "/dashboard/servers",
-    api: "/compute/v2.1/servers",
-    keys: ("server", "servers"),
+    calls: Calls::of::<Server>(),
     listing: Listing::Api(search),
     columns: &[
         Column("Name", "display_name"),
@@ -84,27 +84,50 @@ pub static SERVERS: Resource = Resource {
         Column("Flavor", ""),
         Column("Created", "created_at"),
     ],
-    row: |server| {
-        let (flavor, created) = (server["flavor"].text("original_name"), Cell::time(server.text("created")));
-        Row::new(
-            server.id(),
-            [SERVERS.link(server), status(server), addresses(server), Cell::text(flavor), created],
-        )
-    },
     create: "Create server",
     empty: "No servers yet. Upload an image, create a network, and then create a server.",
     operations: &[START, STOP, REBOOT, DELETE],
 };
 
-/// The API takes a regular expression.
-fn search(text: &str) -> String {
-    let literal = |c: char| if "\\.+*?()|[]{}^$".contains(c) { format!("\\{c}") } else { c.to_string() };
-    format!("name={}", escape(&format!("(?i){}", text.chars().take(60).map(literal).collect::<String>())))
+impl Item for Server {
+    fn resource() -> &'static Resource {
+        &SERVERS
+    }
+    fn key(&self) -> &str {
+        &self.id
+    }
+    fn name(&self) -> String {
+        name_or_id(&self.name, &self.id)
+    }
+    fn status(&self) -> Option<Cell> {
+        Some(server_status(self))
+    }
+    fn row(&self) -> Row {
+        let flavor = Cell::text(&self.flavor.original_name);
+        let created = Cell::time(&self.created);
+        Row::new(&self.id, [SERVERS.link(self), server_status(self), addresses(self), flavor, created])
+    }
+    fn failure(&self) -> Option<&str> {
+        self.fault.as_ref().map(|fault| fault.message.as_str())
+    }
 }
 
-fn addresses(server: &Value) -> Cell {
-    let networks = server["addresses"].as_object().into_iter().flat_map(|networks| networks.values());
-    Cell::list(networks.filter_map(Value::as_array).flatten().map(|address| Cell::code(address.text("addr"))))
+/// The badge of a server's status. It shows the server's task while there is one.
+pub fn server_status(server: &Server) -> Cell {
+    match server.details.as_ref().and_then(|details| details.task_state.as_deref()) {
+        Some(task) if server.status != ServerStatus::Error => Cell::badge(words(task), Tone::Busy),
+        _ => badge(server.status.as_str()),
+    }
+}
+
+/// The API takes a regular expression.
+fn search(text: &str) -> (&'static str, String) {
+    let literal = |c: char| if "\\.+*?()|[]{}^$".contains(c) { format!("\\{c}") } else { c.to_string() };
+    ("name", format!("(?i){}", text.chars().take(60).map(literal).collect::<String>()))
+}
+
+fn addresses(server: &Server) -> Cell {
+    Cell::list(server.addresses.values().flatten().map(|address| Cell::code(&address.addr)))
 }
 
 pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
@@ -114,13 +137,13 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     match path {
         ["new"] => server_forms::create(s, visit).await,
         [id, rest @ ..] if !SERVERS.has(path) => {
-            let server = &SERVERS.get(s, id).await?;
+            let server = &get::<Server>(s, id).await?;
             match rest {
                 [] => show(s, server).await,
                 ["console"] => console(s, visit, server).await,
                 ["log"] => log(s, server).await,
                 ["graphs"] => super::usage::page(s, visit, server, SERVERS.url_of(id)).await,
-                ["rename"] => SERVERS.rename(s, visit, server).await,
+                ["rename"] => SERVERS.rename(s, visit, server, &server.name).await,
                 ["resize"] => server_forms::resize(s, visit, server).await,
                 ["image"] => server_forms::save_image(s, visit, server).await,
                 ["attach"] => server_forms::attach(s, visit, server).await,
@@ -134,11 +157,66 @@ pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
     }
 }
 
-async fn show(s: &Session, server: &Value) -> Outcome {
-    let (id, state, flavor) = (server.id(), server.text("status"), &server["flavor"]);
+async fn facts(s: &Session, server: &Server) -> Block {
+    let flavor = &server.flavor;
+    let size = format!("{} vCPU, {}", flavor.vcpus, bytes(flavor.ram_mib << 20));
+    let image = server.image.as_ref().map_or("", |image| &image.id);
+
+    let details = server.details.as_ref();
+    let groups = details.and_then(|details| details.security_groups.as_deref()).unwrap_or_default();
+    let groups: BTreeSet<&str> = groups.iter().map(|group| group.name.as_str()).collect();
+    let key = details.and_then(|details| details.key_name.as_deref()).unwrap_or_default();
+
+    Block::Facts(vec![
+        ("Addresses", addresses(server)),
+        ("Flavor", Cell::list([Cell::text(&flavor.original_name), Cell::text(size)])),
+        ("Image", IMAGES.link_to(s, image).await),
+        ("Security groups", Cell::list(groups.into_iter().map(Cell::text))),
+        ("Key", Cell::text(key)),
+        ("Zone", Cell::text(details.map_or("", |details| &details.zone))),
+        ("Created", Cell::time(&server.created)),
+        ("ID", Cell::code(&server.id)),
+    ])
+}
+
+async fn volumes(s: &Session, server: &Server) -> Result<Table, Fault> {
+    let mut rows = Vec::new();
+    for attachment in s.api.volume_attachments(&server.id()).await? {
+        // Another project's volume, which an administrator has attached, cannot be read.
+        let Ok(volume) = s.api.show::<Volume>(&attachment.volume_id).await else { continue };
+
+        let size = Cell::bytes(volume.size_gib << 30);
+        let cells = [VOLUMES.link(&volume), badge(&volume.status), size, Cell::code(attachment.device)];
+        let detach = SERVERS.form_button("Detach", server, &format!("detach/{}", escape(&volume.id)));
+        rows.push(Row::new(volume.key(), cells).action(detach));
+    }
+    Ok(Table::new("volumes", &["Name", "Status", "Size", "Device"].map(|c| Column(c, "")), rows))
+}
+
+async fn history(s: &Session, server: &Server) -> Result<Table, Fault> {
+    let row = |event: ActionSummary| {
+        let result = match event.message.filter(|message| !message.is_empty()) {
+            Some(message) => Cell::badge(message, Tone::Bad),
+            None => Cell::text(""),
+        };
+        Row::new(event.request_id, [Cell::text(words(&event.action)), Cell::time(&event.start_time), result])
+    };
+
+    let events = s.api.server_history(&server.id(), HISTORY_ROWS).await?;
+    Ok(Table::new(
+        "actions",
+        &["Action", "Time", "Failure"].map(|c| Column(c, "")),
+        events.into_iter().map(row),
+    ))
+}
+
+async fn show(s: &Session, server: &Server) -> Outcome {
+    let id = server.key();
+    let state = server.status;
     let form = |label, form| SERVERS.form_button(label, server, form);
+
     let mut page = SERVERS.item_page(server);
-    if matches!(state, "ACTIVE" | "RESCUE" | "VERIFY_RESIZE") {
+    if matches!(state, ServerStatus::Active | ServerStatus::Rescue | ServerStatus::VerifyResize) {
         page = page.action(Action::post("Console", format!("{}/console", SERVERS.url_of(id))).primary());
     }
     page = page.action(form("Log", "log")).action(form("Graphs", "graphs"));
@@ -155,57 +233,14 @@ async fn show(s: &Session, server: &Value) -> Outcome {
         form("Add floating address", "floating"),
         SERVERS.delete_button(id),
     ]);
-    if let Some(message) = server["fault"]["message"].as_str() {
+    if let Some(message) = server.failure() {
         page = page.with(Block::Notice(Tone::Bad, message.to_owned()));
     }
-    let (name, memory) = (flavor.text("original_name"), bytes(flavor.number("ram") << 20));
-    let groups: BTreeSet<&str> = server.items("security_groups").iter().map(Json::name).collect();
-    let facts = vec![
-        ("Addresses", addresses(server)),
-        ("Flavor", Cell::list([Cell::text(name), Cell::text(format!("{} vCPU, {memory}", flavor["vcpus"]))])),
-        ("Image", IMAGES.link_to(s, server["image"].id()).await),
-        ("Security groups", Cell::list(groups.into_iter().map(Cell::text))),
-        ("Key", Cell::text(server.text("key_name"))),
-        ("Zone", Cell::text(server.text("OS-EXT-AZ:availability_zone"))),
-        ("Created", Cell::time(server.text("created"))),
-        ("ID", Cell::code(id)),
-    ];
 
-    let mut volumes = Vec::new();
-    for attachment in
-        s.list(&format!("{}/os-volume_attachments", SERVERS.api_of(id)), "volumeAttachments").await?
-    {
-        // Another project's volume, which an administrator has attached, cannot be read.
-        let Ok(volume) = VOLUMES.get(s, attachment.text("volumeId")).await else { continue };
-        let (size, device) =
-            (Cell::bytes(volume.number("size") << 30), Cell::code(attachment.text("device")));
-        let detach = SERVERS.form_button("Detach", server, &format!("detach/{}", escape(volume.id())));
-        volumes.push(
-            Row::new(volume.id(), [VOLUMES.link(&volume), status(&volume), size, device]).action(detach),
-        );
-    }
-    let volumes =
-        Table::new("volumes", &["Name", "Status", "Size", "Device"].map(|c| Column(c, "")), volumes);
-
-    let history =
-        s.list(&format!("{}/os-instance-actions?limit=10", SERVERS.api_of(id)), "instanceActions").await?;
-    let event = |event: &Value| {
-        let result = match event.text("message") {
-            "" => Cell::text(""),
-            message => Cell::badge(message, Tone::Bad),
-        };
-        let cells = [Cell::text(words(event.text("action"))), Cell::time(event.text("start_time")), result];
-        Row::new(event.text("request_id"), cells)
-    };
-    let history = Table::new(
-        "actions",
-        &["Action", "Time", "Failure"].map(|c| Column(c, "")),
-        history.iter().map(event),
-    );
     let page = page
-        .with(Block::Facts(facts))
-        .with(Section::new("Volumes").action(form("Attach volume", "attach")).with(volumes))
-        .with(Section::new("History").with(history));
+        .with(facts(s, server).await)
+        .with(Section::new("Volumes").action(form("Attach volume", "attach")).with(volumes(s, server).await?))
+        .with(Section::new("History").with(history(s, server).await?));
     Ok(page.into())
 }
 
@@ -216,17 +251,14 @@ struct Console<'a> {
 }
 
 /// Frames the page that the server's host serves. It needs a POST, because it makes a token.
-async fn console(s: &Session, visit: &Visit, server: &Value) -> Outcome {
+async fn console(s: &Session, visit: &Visit, server: &Server) -> Outcome {
     if !visit.is_post() {
-        return Ok(Response::Redirect(SERVERS.url_of(server.id())));
+        return Ok(Response::Redirect(SERVERS.url_of(&server.id)));
     }
-    let page = Page::new("Console").under(server.name(), SERVERS.url_of(server.id()));
-    let path = format!("{}/remote-consoles", SERVERS.api_of(server.id()));
-    let made =
-        s.send(Method::Post, &path, json!({"remote_console": {"protocol": "vnc", "type": "novnc"}})).await;
-    let url = match &made {
-        Ok(made) => made["remote_console"].text("url"),
-        Err(fault) => return Ok(page.with(Block::Notice(Tone::Warn, fault.message.clone())).into()),
+    let page = Page::new("Console").under(server.name(), SERVERS.url_of(&server.id));
+    let url = match s.api.open_vnc_console(&server.id()).await {
+        Ok(console) => console.url,
+        Err(error) => return Ok(page.with(Block::Notice(Tone::Warn, Fault::from(error).message)).into()),
     };
     // The host has named it.
     if !["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) {
@@ -235,19 +267,17 @@ async fn console(s: &Session, visit: &Visit, server: &Value) -> Outcome {
             .into());
     }
     let origin = url.split('/').take(3).collect::<Vec<_>>().join("/");
-    Ok(page.framing(origin).with(Html::of(&Console { url })).into())
+    Ok(page.framing(origin).with(Html::of(&Console { url: &url })).into())
 }
 
-async fn log(s: &Session, server: &Value) -> Outcome {
-    let path = format!("{}/action", SERVERS.api_of(server.id()));
-    let block = match s.send(Method::Post, &path, json!({"os-getConsoleOutput": {"length": LOG_LINES}})).await
-    {
-        Ok(log) if log.text("output").is_empty() => Block::Text("The guest has written nothing yet.".into()),
-        Ok(log) => Block::Log("The guest's output", printable(log.text("output"))),
-        Err(fault) => Block::Notice(Tone::Warn, fault.message),
+async fn log(s: &Session, server: &Server) -> Outcome {
+    let block = match s.api.console_output(&server.id(), LOG_LINES).await {
+        Ok(log) if log.output.is_empty() => Block::Text("The guest has written nothing yet.".into()),
+        Ok(log) => Block::Log("The guest's output", printable(&log.output)),
+        Err(error) => Block::Notice(Tone::Warn, Fault::from(error).message),
     };
     Ok(Page::new("Log")
-        .under(server.name(), SERVERS.url_of(server.id()))
+        .under(server.name(), SERVERS.url_of(&server.id))
         .live(Live::Every(LOG_PERIOD))
         .with(block)
         .into())

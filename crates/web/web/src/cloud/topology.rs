@@ -3,16 +3,18 @@
 //! Each network is a horizontal line, the external ones first. Its servers hang below it. A router is a
 //! vertical line at the left, with a dot on each of its networks.
 
-use super::json::Json;
-use super::networks::{self, NETWORKS, ROUTERS};
-use super::resource::{Outcome, Resource, tone};
-use super::servers::SERVERS;
+use super::item::{Item, all, get, tone};
+use super::networks::{self, NETWORKS};
+use super::resource::Outcome;
 use super::session::Session;
-use crate::format::escape;
 use crate::{Html, ListQuery, Visit};
 use askama::Template;
+use cloud_api::compute::servers::Server;
+use cloud_api::network::networks::Network;
+use cloud_api::network::ports::Port;
+use cloud_api::network::routers::Router;
+use cloud_api::network::subnets::Subnet;
 use http_core::Fault;
-use serde_json::Value;
 
 const NETWORKS_MAX: usize = 8;
 const ROUTERS_MAX: usize = 3;
@@ -45,15 +47,15 @@ struct Node {
 }
 
 impl Node {
-    fn new(resource: &Resource, item: &Value, column: usize, buses: Vec<usize>, detail: &str) -> Node {
+    fn new<T: Item>(item: &T, status: &str, column: usize, buses: Vec<usize>, detail: &str) -> Node {
         Node {
             x: MARGIN + column * COLUMN + COLUMN / 2,
             y: buses.iter().min().map_or(0, |y| y + 18),
             buses,
-            url: resource.url_of(item.id()),
-            name: shorten(item.name(), LABEL_MAX),
+            url: T::resource().url_of(item.key()),
+            name: shorten(&item.name(), LABEL_MAX),
             detail: shorten(detail, LABEL_MAX + 3),
-            class: tone(item.text("status")).class(),
+            class: tone(status).class(),
         }
     }
 }
@@ -77,62 +79,59 @@ fn shorten(text: &str, max: usize) -> String {
     }
 }
 
-async fn picture(s: &Session, mut all: Vec<Value>) -> Result<Picture, Fault> {
-    let routers = ROUTERS.all(s).await?;
-    let mut is_partial = all.len() > NETWORKS_MAX || routers.len() > ROUTERS_MAX;
-    all.sort_by_key(|network| {
-        (network["router:external"] != true, network.text("project_id") != s.project_id)
-    });
-    all.truncate(NETWORKS_MAX);
-    let y_of = |id: &str| all.iter().position(|network| network.id() == id).map(|at| 36 + at * BAND);
-    let (mut buses, mut nodes) = (Vec::new(), Vec::new());
+async fn picture(s: &Session, mut shown: Vec<Network>) -> Result<Picture, Fault> {
+    let routers = all::<Router>(s).await?;
+    let mut is_partial = shown.len() > NETWORKS_MAX || routers.len() > ROUTERS_MAX;
+    shown.sort_by_key(|network| (!network.external, network.standard.project_id != s.project_id()));
+    shown.truncate(NETWORKS_MAX);
+    let y_of = |id: &str| shown.iter().position(|network| network.id == id).map(|at| 36 + at * BAND);
+
+    let mut nodes = Vec::new();
     for router in routers.iter().take(ROUTERS_MAX) {
         let ports = networks::interfaces(s, router).await?;
-        let joined = ports.iter().chain([&router["external_gateway_info"]]);
-        let buses: Vec<usize> = joined.filter_map(|port| y_of(port.text("network_id"))).collect();
+        let gateway = router.external_gateway_info.as_ref().map(|gateway| gateway.network_id.as_str());
+        let joined = ports.iter().map(|port| port.network_id.as_str()).chain(gateway);
+        let buses: Vec<usize> = joined.filter_map(y_of).collect();
         if !buses.is_empty() {
-            nodes.push(Node::new(&ROUTERS, router, nodes.len(), buses, "Router"));
+            nodes.push(Node::new(router, router.status.as_str(), nodes.len(), buses, "Router"));
         }
     }
+
     let first_column = nodes.len();
-    for network in &all {
-        let (y, of_network) =
-            (y_of(network.id()).unwrap_or(0), format!("network_id={}", escape(network.id())));
-        let ports =
-            networks::ports(s, &format!("{of_network}&project_id={{project}}&limit={}", 4 * SERVERS_MAX))
-                .await?;
-        let ports: Vec<_> =
-            ports.iter().filter(|port| port.text("device_owner").starts_with("compute:")).collect();
+    let ports_max = (4 * SERVERS_MAX).to_string();
+    let mut buses = Vec::new();
+    for network in &shown {
+        let y = y_of(&network.id).unwrap_or(0);
+        let of_network = ("network_id", network.key());
+
+        let query = [of_network, ("project_id", s.project_id()), ("limit", ports_max.as_str())];
+        let mut ports = s.api.list::<Port>(&query).await?;
+        ports.retain(|port| port.device_owner.starts_with("compute:"));
         is_partial |= ports.len() > SERVERS_MAX;
-        for (n, port) in ports.into_iter().take(SERVERS_MAX).enumerate() {
-            if let Ok(server) = SERVERS.get(s, port.text("device_id")).await {
-                nodes.push(Node::new(
-                    &SERVERS,
-                    &server,
-                    first_column + n,
-                    vec![y],
-                    networks::address_of(port),
-                ));
+        for (n, port) in ports.iter().take(SERVERS_MAX).enumerate() {
+            if let Ok(server) = get::<Server>(s, &port.device_id).await {
+                let address = networks::address_of(port);
+                nodes.push(Node::new(&server, server.status.as_str(), first_column + n, vec![y], &address));
             }
         }
-        let subnets = networks::subnets(s, &format!("{of_network}&limit=3")).await?;
-        let mut details: Vec<&str> = subnets.iter().map(|subnet| subnet.text("cidr")).collect();
-        let is_external = network["router:external"] == true;
-        details.extend(is_external.then_some("external"));
-        let (url, name) = (NETWORKS.url_of(network.id()), shorten(network.name(), 2 * LABEL_MAX));
+
+        let subnets = s.api.list::<Subnet>(&[of_network, ("limit", "3")]).await?;
+        let mut details: Vec<&str> = subnets.iter().map(|subnet| subnet.cidr.as_str()).collect();
+        details.extend(network.external.then_some("external"));
         buses.push(Bus {
             y,
-            url,
-            name,
+            url: NETWORKS.url_of(&network.id),
+            name: shorten(&network.name(), 2 * LABEL_MAX),
             detail: details.join(" · "),
-            class: if is_external { "idle" } else { "" },
+            class: if network.external { "idle" } else { "" },
         });
     }
+
     let width =
         nodes.iter().map(|node| node.x + COLUMN / 2).fold((first_column + 3) * COLUMN, usize::max) + MARGIN;
     Ok(Picture {
         width,
-        height: all.len() * BAND,
+        height: shown.len() * BAND,
         label_x: MARGIN + first_column * COLUMN + 6,
         buses,
         nodes,
@@ -141,11 +140,13 @@ async fn picture(s: &Session, mut all: Vec<Value>) -> Result<Picture, Fault> {
 }
 
 pub async fn page(s: &Session, visit: &Visit) -> Outcome {
-    let (mut page, mut all) = (NETWORKS.list_page(), NETWORKS.all(s).await?);
     let search = ListQuery::of(visit).search.to_lowercase();
-    all.retain(|network| network.name().to_lowercase().contains(&search));
-    if !all.is_empty() {
-        page = page.with(Html::of(&picture(s, all).await?));
+    let mut found = all::<Network>(s).await?;
+    found.retain(|network| network.name().to_lowercase().contains(&search));
+
+    let mut page = NETWORKS.list_page();
+    if !found.is_empty() {
+        page = page.with(Html::of(&picture(s, found).await?));
     }
     Ok(page.with(NETWORKS.list_table(s, visit).await?).into())
 }

@@ -1,15 +1,14 @@
 //! Volumes, their snapshots and their backups.
 
 use super::images;
-use super::json::Json;
-use super::resource::{
-    Listing, Operation, Outcome, Resource, choices, name_field, no_page, status, submit, tone,
-};
+use super::item::{Calls, Item, badge, choices, get, name_or_id, tone, without_nulls};
+use super::resource::{Listing, Operation, Outcome, Resource, name_field, no_page, submit};
 use super::servers::SERVERS;
 use super::session::Session;
-use crate::format::escape;
 use crate::{Block, Cell, Column, Field, Page, Row, Section, Tone, Visit};
-use serde_json::{Value, json};
+use cloud_api::volume::views::{Backup, Snapshot, Volume, VolumeType};
+use cloud_client::VolumeAction;
+use serde_json::json;
 
 const COLUMNS: &[Column] = &[
     Column("Name", "name"),
@@ -17,18 +16,16 @@ const COLUMNS: &[Column] = &[
     Column("Size", "size"),
     Column("Created", "created_at"),
 ];
-const LISTING: Listing = Listing::Api(|text| format!("name~={}", escape(text)));
+const LISTING: Listing = Listing::Api(|text| ("name~", text.to_owned()));
 const DELETE: &[Operation] = &[Operation::delete("The data is lost. This cannot be undone.")];
 
 pub static VOLUMES: Resource = Resource {
     title: "Volumes",
     noun: ("volume", "volumes"),
     url: "/dashboard/volumes",
-    api: "/volume/v3/{project}/volumes",
-    keys: ("volume", "volumes"),
+    calls: Calls::of::<Volume>(),
     listing: LISTING,
     columns: COLUMNS,
-    row: |volume| row(&VOLUMES, volume),
     create: "Create volume",
     empty: "No volumes yet. Create one, and attach it on a server's page.",
     operations: DELETE,
@@ -38,11 +35,9 @@ pub static SNAPSHOTS: Resource = Resource {
     title: "Snapshots",
     noun: ("snapshot", "snapshots"),
     url: "/dashboard/snapshots",
-    api: "/volume/v3/{project}/snapshots",
-    keys: ("snapshot", "snapshots"),
+    calls: Calls::of::<Snapshot>(),
     listing: LISTING,
     columns: &[COLUMNS[0], COLUMNS[1], Column("Size", "volume_size"), COLUMNS[3]],
-    row: |snapshot| row(&SNAPSHOTS, snapshot),
     create: "",
     empty: "No snapshots yet. Take one on a volume's page.",
     operations: DELETE,
@@ -52,92 +47,165 @@ pub static BACKUPS: Resource = Resource {
     title: "Backups",
     noun: ("backup", "backups"),
     url: "/dashboard/backups",
-    api: "/volume/v3/{project}/backups",
-    keys: ("backup", "backups"),
+    calls: Calls::of::<Backup>(),
     listing: LISTING,
     columns: COLUMNS,
-    row: |backup| row(&BACKUPS, backup),
     create: "",
     empty: "No backups yet. Make one on a volume's page.",
     operations: DELETE,
 };
 
-fn size(item: &Value) -> Cell {
-    Cell::bytes(item.number("size") << 30)
+/// The fields that volumes, snapshots and backups share.
+struct Common<'a> {
+    resource: &'static Resource,
+    item: &'a dyn Item,
+    name: &'a str,
+    status: &'a str,
+    size_gib: u64,
+    created_at: &'a str,
 }
 
-fn row(resource: &Resource, item: &Value) -> Row {
-    Row::new(item.id(), [resource.link(item), status(item), size(item), Cell::time(item.text("created_at"))])
+macro_rules! items {
+    ($($type:ty: $resource:ident,)*) => {$(
+        impl<'a> From<&'a $type> for Common<'a> {
+            fn from(item: &'a $type) -> Common<'a> {
+                Common {
+                    resource: &$resource,
+                    item,
+                    name: &item.name,
+                    status: &item.status,
+                    size_gib: item.size_gib,
+                    created_at: &item.created_at,
+                }
+            }
+        }
+
+        impl Item for $type {
+            fn resource() -> &'static Resource {
+                &$resource
+            }
+            fn key(&self) -> &str {
+                &self.id
+            }
+            fn name(&self) -> String {
+                name_or_id(&self.name, &self.id)
+            }
+            fn status(&self) -> Option<Cell> {
+                Some(badge(&self.status))
+            }
+            fn row(&self) -> Row {
+                Common::from(self).row()
+            }
+        }
+    )*};
+}
+
+items! { Volume: VOLUMES, Snapshot: SNAPSHOTS, Backup: BACKUPS, }
+
+impl Common<'_> {
+    fn size(&self) -> Cell {
+        Cell::bytes(self.size_gib << 30)
+    }
+
+    fn row(&self) -> Row {
+        let cells =
+            [self.resource.link(self.item), badge(self.status), self.size(), Cell::time(self.created_at)];
+        Row::new(self.item.key(), cells)
+    }
+
+    async fn page(&self, s: &Session) -> Page {
+        let Common { resource, item, .. } = *self;
+        let menu = [resource.form_button("Rename", item, "rename"), resource.delete_button(item.key())];
+        let page = resource.item_page(item).menu(menu);
+
+        let tone = if tone(self.status) == Tone::Bad { Tone::Bad } else { Tone::Warn };
+        match failure(s, item.key()).await {
+            reason if reason.is_empty() => page,
+            reason => page.with(Block::Notice(tone, reason)),
+        }
+    }
+
+    fn facts(&self, more: impl IntoIterator<Item = (&'static str, Cell)>) -> Block {
+        let last = [("Created", Cell::time(self.created_at)), ("ID", Cell::code(self.item.key()))];
+        Block::Facts([("Size", self.size())].into_iter().chain(more).chain(last).collect())
+    }
 }
 
 /// Why the last work on a volume, snapshot or backup has failed; empty if the service does not say.
 pub async fn failure(s: &Session, id: &str) -> String {
-    let path = format!("/volume/v3/{{project}}/messages?limit=1&resource_uuid={}", escape(id));
-    let messages = s.list(&path, "messages").await.unwrap_or_default();
-    messages.first().map_or("", |message| message.text("user_message")).to_owned()
+    let message = s.api.last_volume_message(id).await.unwrap_or_default();
+    message.map(|message| message.user_message).unwrap_or_default()
 }
 
 pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {
-    let (resource, rest) = match path {
-        ["volumes", "new"] => return create(s, visit).await,
-        ["volumes", rest @ ..] => (&VOLUMES, rest),
-        ["snapshots", rest @ ..] => (&SNAPSHOTS, rest),
-        ["backups", rest @ ..] => (&BACKUPS, rest),
-        _ => return Err(no_page()),
-    };
-    let Some((id, form)) = rest.split_first().filter(|_| !resource.has(rest)) else {
-        return resource.serve(s, visit, rest).await;
-    };
-    let item = &resource.get(s, id).await?;
-    match (path[0], form) {
-        ("volumes", []) => show_volume(s, item).await,
-        (_, []) => {
-            let page = page(s, resource, item).await;
-            let page = page.action(resource.form_button("Create volume", item, "restore").primary());
-            let volume = ("Volume", VOLUMES.link_to(s, item.text("volume_id")).await);
-            Ok(page.with(facts(item, [volume])).into())
+    match path {
+        ["volumes", "new"] => create(s, visit).await,
+        ["volumes", rest @ ..] if VOLUMES.has(rest) => VOLUMES.serve(s, visit, rest).await,
+        ["volumes", id, form @ ..] => route_volume(s, visit, &get::<Volume>(s, id).await?, form).await,
+        ["snapshots", rest @ ..] if SNAPSHOTS.has(rest) => SNAPSHOTS.serve(s, visit, rest).await,
+        ["snapshots", id, form @ ..] => {
+            let snapshot = get::<Snapshot>(s, id).await?;
+            route_copy(s, visit, &Common::from(&snapshot), &snapshot.volume_id, form).await
         }
-        (_, ["rename"]) => resource.rename(s, visit, item).await,
-        ("volumes", ["extend"]) => extend(s, visit, item).await,
-        ("volumes", ["snapshot"]) => copy(s, visit, item, &SNAPSHOTS, "Take snapshot").await,
-        ("volumes", ["backup"]) => copy(s, visit, item, &BACKUPS, "Back up").await,
-        ("snapshots" | "backups", ["restore"]) => restore(s, visit, resource, item).await,
+        ["backups", rest @ ..] if BACKUPS.has(rest) => BACKUPS.serve(s, visit, rest).await,
+        ["backups", id, form @ ..] => {
+            let backup = get::<Backup>(s, id).await?;
+            route_copy(s, visit, &Common::from(&backup), &backup.volume_id, form).await
+        }
         _ => Err(no_page()),
     }
 }
 
-async fn page(s: &Session, resource: &Resource, item: &Value) -> Page {
-    let page = resource.item_page(item);
-    let page = page.menu([resource.form_button("Rename", item, "rename"), resource.delete_button(item.id())]);
-    let tone = if tone(item.text("status")) == Tone::Bad { Tone::Bad } else { Tone::Warn };
-    match failure(s, item.id()).await {
-        reason if reason.is_empty() => page,
-        reason => page.with(Block::Notice(tone, reason)),
+async fn route_volume(s: &Session, visit: &Visit, volume: &Volume, form: &[&str]) -> Outcome {
+    match form {
+        [] => show_volume(s, volume).await,
+        ["rename"] => VOLUMES.rename(s, visit, volume, &volume.name).await,
+        ["extend"] => extend(s, visit, volume).await,
+        ["snapshot"] => copy::<Snapshot>(s, visit, volume, "Take snapshot").await,
+        ["backup"] => copy::<Backup>(s, visit, volume, "Back up").await,
+        _ => Err(no_page()),
     }
 }
 
-fn facts(item: &Value, more: impl IntoIterator<Item = (&'static str, Cell)>) -> Block {
-    let last = [("Created", Cell::time(item.text("created_at"))), ("ID", Cell::code(item.id()))];
-    Block::Facts([("Size", size(item))].into_iter().chain(more).chain(last).collect())
+/// The pages of a snapshot or a backup.
+async fn route_copy(
+    s: &Session,
+    visit: &Visit,
+    copy: &Common<'_>,
+    volume_id: &str,
+    form: &[&str],
+) -> Outcome {
+    match form {
+        [] => {
+            let restore = copy.resource.form_button("Create volume", copy.item, "restore").primary();
+            let page = copy.page(s).await.action(restore);
+            let volume = ("Volume", VOLUMES.link_to(s, volume_id).await);
+            Ok(page.with(copy.facts([volume])).into())
+        }
+        ["rename"] => copy.resource.rename(s, visit, copy.item, copy.name).await,
+        ["restore"] => restore(s, visit, copy).await,
+        _ => Err(no_page()),
+    }
 }
 
-async fn show_volume(s: &Session, volume: &Value) -> Outcome {
+async fn show_volume(s: &Session, volume: &Volume) -> Outcome {
     let mut servers = Vec::new();
-    for attachment in volume.items("attachments") {
-        servers.push(SERVERS.link_to(s, attachment.text("server_id")).await);
+    for attachment in &volume.attachments {
+        servers.push(SERVERS.link_to(s, attachment.server_id.as_deref().unwrap_or_default()).await);
     }
     let more = [
         ("Attached to", Cell::list(servers)),
-        ("Type", Cell::text(volume.text("volume_type"))),
-        ("Bootable", Cell::text(if volume["bootable"] == "true" { "Yes" } else { "No" })),
+        ("Type", Cell::text(&volume.volume_type)),
+        ("Bootable", Cell::text(if volume.bootable == "true" { "Yes" } else { "No" })),
     ];
+
+    let common = Common::from(volume);
     let button = |label, form| VOLUMES.form_button(label, volume, form);
-    let mut page =
-        page(s, &VOLUMES, volume).await.action(button("Extend", "extend")).with(facts(volume, more));
+    let mut page = common.page(s).await.action(button("Extend", "extend")).with(common.facts(more));
     for (copies, action) in
         [(&SNAPSHOTS, button("Take snapshot", "snapshot")), (&BACKUPS, button("Back up", "backup"))]
     {
-        let items = copies.query(s, &format!("volume_id={}&limit=100", escape(volume.id()))).await?;
+        let items = (copies.calls.list)(s, &[("volume_id", volume.key()), ("limit", "100")]).await?;
         page = page.with(Section::new(copies.title).action(action).with(copies.table(&items)));
     }
     Ok(page.into())
@@ -148,14 +216,15 @@ fn size_field(min: u64) -> Field {
 }
 
 async fn create(s: &Session, visit: &Visit) -> Outcome {
-    let types = s.list("/volume/v3/{project}/types", "volume_types").await?;
+    let types = s.api.list::<VolumeType>(&[]).await?;
+    let types = types.iter().map(|kind| (kind.id.as_str(), name_or_id(&kind.name, &kind.id)));
     let fields = [
         name_field(),
         size_field(1),
         Field::select("image", "Image", choices(&images::bootable(s).await?))
             .optional()
             .hint("None makes it empty."),
-        Field::select("type", "Type", choices(&types)).optional().hint("None takes the default."),
+        Field::select("type", "Type", types).optional().hint("None takes the default."),
     ];
     let (page, form) = VOLUMES.create_form(visit, fields);
     submit(page, form, async |f| {
@@ -163,41 +232,49 @@ async fn create(s: &Session, visit: &Visit) -> Outcome {
             "name": f.get("name"), "size": f.number("size"),
             "imageRef": f.given("image"), "volume_type": f.given("type"),
         });
-        Ok(VOLUMES.url_of(VOLUMES.post(s, volume).await?.id()))
+        let id = s.api.create::<Volume>(without_nulls(volume)).await?;
+        Ok(VOLUMES.url_of(&id))
     })
     .await
 }
 
-async fn extend(s: &Session, visit: &Visit, volume: &Value) -> Outcome {
-    let field = size_field(volume.number("size") + 1).hint("A volume cannot shrink again.");
+async fn extend(s: &Session, visit: &Visit, volume: &Volume) -> Outcome {
+    let field = size_field(volume.size_gib + 1).hint("A volume cannot shrink again.");
     let (page, form) = VOLUMES.item_form(visit, volume, "Extend", [field]);
     submit(page, form, async |f| {
-        VOLUMES.act(s, volume.id(), json!({"os-extend": {"new_size": f.number("size")}})).await
+        s.api.act_on_volume(&volume.id, VolumeAction::Extend(f.number("size").unwrap_or_default())).await?;
+        Ok(VOLUMES.url_of(&volume.id))
     })
     .await
 }
 
 /// Makes a snapshot or a backup.
-async fn copy(s: &Session, visit: &Visit, volume: &Value, copies: &Resource, title: &str) -> Outcome {
-    let is_attached = !volume.items("attachments").is_empty();
+async fn copy<R: cloud_client::Resource>(
+    s: &Session,
+    visit: &Visit,
+    volume: &Volume,
+    title: &str,
+) -> Outcome {
+    let is_attached = !volume.attachments.is_empty();
     let hint =
         if is_attached { "The volume is in use. Its copy is like a disk after a power cut." } else { "" };
     let (page, form) = VOLUMES.item_form(visit, volume, title, [name_field().hint(hint)]);
     submit(page, form, async |f| {
-        copies.post(s, json!({"name": f.get("name"), "volume_id": volume.id(), "force": true})).await?;
-        Ok(VOLUMES.url_of(volume.id()))
+        s.api.create::<R>(json!({"name": f.get("name"), "volume_id": volume.key(), "force": true})).await?;
+        Ok(VOLUMES.url_of(&volume.id))
     })
     .await
 }
 
 /// Makes a new volume of a snapshot or a backup.
-async fn restore(s: &Session, visit: &Visit, copies: &Resource, item: &Value) -> Outcome {
-    let (page, form) =
-        copies.item_form(visit, item, VOLUMES.create, [name_field(), size_field(item.number("size"))]);
+async fn restore(s: &Session, visit: &Visit, copy: &Common<'_>) -> Outcome {
+    let fields = [name_field(), size_field(copy.size_gib)];
+    let (page, form) = copy.resource.item_form(visit, copy.item, VOLUMES.create, fields);
     submit(page, form, async |f| {
-        let source = format!("{}_id", copies.keys.0);
-        let volume = json!({"name": f.get("name"), "size": f.number("size"), source: item.id()});
-        Ok(VOLUMES.url_of(VOLUMES.post(s, volume).await?.id()))
+        let source = format!("{}_id", copy.resource.noun.0);
+        let volume = json!({"name": f.get("name"), "size": f.number("size"), source: copy.item.key()});
+        let id = s.api.create::<Volume>(volume).await?;
+        Ok(VOLUMES.url_of(&id))
     })
     .await
 }
