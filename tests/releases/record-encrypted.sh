@@ -8,8 +8,8 @@ export LOLIGO=$2 GUEST_KERNEL=${GUEST_KERNEL:-$HERE/../../target/guest-kernel} P
 . "$HERE/../clients/kernel/lib.sh"
 # shellcheck source=tests/clients/mixed/support/lib.sh
 . "$HERE/../clients/mixed/support/lib.sh"
-# shellcheck source=tests/clients/mixed/support/encrypted_lib.sh
-. "$HERE/../clients/mixed/support/encrypted_lib.sh"
+# shellcheck source=tests/clients/mixed/support/encrypted/lib.sh
+. "$HERE/../clients/mixed/support/encrypted/lib.sh"
 D=$CLUSTER
 
 small_cluster "$LOLIGO" 1 --port 16789 --no-osds

@@ -10,8 +10,8 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 . "$HERE/../kernel/lib.sh"
 # shellcheck source=tests/clients/mixed/support/lib.sh
 . "$HERE/support/lib.sh"
-# shellcheck source=tests/clients/mixed/support/encrypted_lib.sh
-. "$HERE/support/encrypted_lib.sh"
+# shellcheck source=tests/clients/mixed/support/encrypted/lib.sh
+. "$HERE/support/encrypted/lib.sh"
 D=$CLUSTER
 
 # The format level in both superblocks.
