@@ -46,7 +46,7 @@ impl Account for OfUser<'_> {
 }
 
 async fn admin(session: &Session, command: &str, parameters: &[(&str, &str)]) -> Result<Value, Fault> {
-    session.admin(command, parameters).await.map_err(|e| Fault::new(e.status, e.message))
+    session.admin(command, parameters).await.map_err(|e| Fault::new(e.code.status(), e.message))
 }
 
 fn url(user: &str) -> String {
