@@ -87,8 +87,8 @@ mod tests {
         reset();
         drop(std::hint::black_box(vec![0u8; 10_000]));
         drop(std::hint::black_box(vec![0u8; 20_000]));
-        let seen = usage();
-        assert!((20_000..30_000).contains(&seen.peak_bytes), "{seen:?}");
-        assert!(seen.total_bytes >= 30_000 && seen.count >= 2, "{seen:?}");
+        let measured = usage();
+        assert!((20_000..30_000).contains(&measured.peak_bytes), "{measured:?}");
+        assert!(measured.total_bytes >= 30_000 && measured.count >= 2, "{measured:?}");
     }
 }

@@ -13,7 +13,7 @@ pub struct MemoryObject {
     xattrs: BTreeMap<Bytes, Bytes>,
     omap: BTreeMap<Bytes, Bytes>,
     header: Bytes,
-    dice: u8,
+    random_byte: u8,
 }
 
 /// Bytes of data that an object may have here; a write behind that is `EFBIG`, as `osd_max_object_size` makes
@@ -192,7 +192,7 @@ impl ClsContext for MemoryObject {
         16
     }
     fn random_bytes(&mut self, buf: &mut [u8]) {
-        self.dice = self.dice.wrapping_add(1);
-        buf.fill(self.dice);
+        self.random_byte = self.random_byte.wrapping_add(1);
+        buf.fill(self.random_byte);
     }
 }

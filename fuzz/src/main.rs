@@ -21,8 +21,8 @@ mod rebuild;
 mod samples;
 mod targets;
 
-use dice::Dice;
 use mutate::mutate;
+use rng::Rng;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -55,14 +55,14 @@ fn bound_bytes(target: &Target, len: usize) -> usize {
 const MUTATIONS_MIN: u64 = 300;
 
 /// What the last panic said.
-static SAID: Mutex<String> = Mutex::new(String::new());
+static PANIC_MESSAGE: Mutex<String> = Mutex::new(String::new());
 
 /// What was seen of an input.
 #[derive(Debug)]
-struct Seen {
+struct Observation {
     usage: alloc::Usage,
     /// Any that was never seen before makes an input worth keeping.
-    looks: Vec<u64>,
+    fingerprints: Vec<u64>,
 }
 
 /// A number of allocations, the less exactly the more there are: what allocates thousands of times looks new
@@ -77,20 +77,20 @@ fn roughly(count: usize) -> u64 {
 }
 
 /// Runs one input; answers what is wrong with it.
-fn try_input(target: &Target, input: &[u8]) -> Result<Seen, String> {
+fn try_input(target: &Target, input: &[u8]) -> Result<Observation, String> {
     alloc::reset();
     let ended = catch_unwind(AssertUnwindSafe(|| target.run.call(input)));
     let usage = alloc::usage();
-    let Ok(mut looks) = ended else {
-        return Err(SAID.lock().map(|s| s.clone()).unwrap_or_default());
+    let Ok(mut fingerprints) = ended else {
+        return Err(PANIC_MESSAGE.lock().map(|s| s.clone()).unwrap_or_default());
     };
     if matches!(target.run, Run::Quiet(_)) {
-        looks.push(roughly(usage.count) << 32 | u64::from(usage.total_bytes.max(1).ilog2()));
+        fingerprints.push(roughly(usage.count) << 32 | u64::from(usage.total_bytes.max(1).ilog2()));
     }
     if usage.peak_bytes > bound_bytes(target, input.len()) {
         return Err(format!("{} bytes held for an input of {} bytes", usage.peak_bytes, input.len()));
     }
-    Ok(Seen { usage, looks })
+    Ok(Observation { usage, fingerprints })
 }
 
 /// Takes pieces away as long as the input still fails.
@@ -189,7 +189,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
     kept.push(Vec::new());
     let given = kept.len();
     let mut seen = BTreeSet::new();
-    let mut dice = Dice::new(seed);
+    let mut rng = Rng::new(seed);
     let mut runs = 0u64;
     let mut next = 0;
     let mut slowest = Duration::ZERO;
@@ -201,10 +201,10 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
             next += 1;
             kept[next - 1].clone()
         } else {
-            let pool = if dice.index(3) == 0 { given } else { kept.len() };
-            let mut input = kept[dice.index(pool)].clone();
-            let other = dice.index(kept.len());
-            mutate(&mut input, &kept[other], &mut dice);
+            let pool = if rng.index(3) == 0 { given } else { kept.len() };
+            let mut input = kept[rng.index(pool)].clone();
+            let other = rng.index(kept.len());
+            mutate(&mut input, &kept[other], &mut rng);
             input
         };
         in_hand.set(&input);
@@ -218,7 +218,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
             Ok(found) => {
                 most_bytes = most_bytes.max(found.usage.peak_bytes);
                 let known = seen.len();
-                seen.extend(found.looks);
+                seen.extend(found.fingerprints);
                 if seen.len() > known && runs > given as u64 && kept.len() < KEPT_MAX {
                     kept.push(input);
                 }
@@ -261,7 +261,7 @@ fn replay(target: &Target, path: &str) -> bool {
     };
     let start = Instant::now();
     match try_input(target, &input) {
-        Ok(Seen { usage, .. }) => {
+        Ok(Observation { usage, .. }) => {
             println!("{} bytes: no finding, {} ms, {usage:?}", input.len(), start.elapsed().as_millis());
             true
         }
@@ -274,8 +274,8 @@ fn replay(target: &Target, path: &str) -> bool {
 
 fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|info| {
-        if let Ok(mut said) = SAID.lock() {
-            *said = info.to_string();
+        if let Ok(mut message) = PANIC_MESSAGE.lock() {
+            *message = info.to_string();
         }
     }));
     let args: Vec<String> = std::env::args().skip(1).collect();

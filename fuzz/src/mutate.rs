@@ -1,6 +1,6 @@
 //! Mutations of bytes. The same seed and samples make the same inputs.
 
-use dice::Dice;
+use rng::Rng;
 
 /// No input gets longer than this.
 pub const INPUT_MAX: usize = 64 << 10;
@@ -44,50 +44,50 @@ fn get(data: &[u8], at: usize, width: usize) -> u64 {
 }
 
 /// Changes `data` in one to eight places; `other` is a second sample to take pieces from.
-pub fn mutate(data: &mut Vec<u8>, other: &[u8], dice: &mut Dice) {
-    for _ in 0..1 + dice.index(4) * dice.index(3) {
-        step(data, other, dice);
+pub fn mutate(data: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
+    for _ in 0..1 + rng.index(4) * rng.index(3) {
+        step(data, other, rng);
     }
     data.truncate(INPUT_MAX);
 }
 
-fn step(data: &mut Vec<u8>, other: &[u8], dice: &mut Dice) {
-    let width = [1, 2, 4, 4, 8][dice.index(5)];
-    let kind = dice.index(12);
+fn step(data: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
+    let width = [1, 2, 4, 4, 8][rng.index(5)];
+    let kind = rng.index(12);
     if data.is_empty() && kind < 9 {
-        data.extend((0..1 + dice.index(64)).map(|_| 0u8));
+        data.extend((0..1 + rng.index(64)).map(|_| 0u8));
     }
-    let at = dice.index(data.len());
+    let at = rng.index(data.len());
     match kind {
-        0 | 1 => data[at] ^= 1 << dice.index(8),
-        2 => put(data, at, 1, dice.roll()),
-        3 | 4 => put(data, at, width, EDGES[dice.index(EDGES.len())]),
+        0 | 1 => data[at] ^= 1 << rng.index(8),
+        2 => put(data, at, 1, rng.next_u64()),
+        3 | 4 => put(data, at, width, EDGES[rng.index(EDGES.len())]),
         // Lengths and counts: a little more or less than they were.
         5 | 6 => {
-            let near = get(data, at, width).wrapping_add(dice.index(9) as u64).wrapping_sub(4);
+            let near = get(data, at, width).wrapping_add(rng.index(9) as u64).wrapping_sub(4);
             put(data, at, width, near);
         }
         // A length that is about what remains.
         7 => {
             let rest = (data.len() - at) as u64;
-            put(data, at, width, rest.wrapping_sub(dice.index(12) as u64));
+            put(data, at, width, rest.wrapping_sub(rng.index(12) as u64));
         }
         8 => data.truncate(at),
         9 => {
-            let end = (at + 1 + dice.index(16)).min(data.len());
+            let end = (at + 1 + rng.index(16)).min(data.len());
             data.drain(at.min(end)..end);
         }
         10 => {
-            let fill = [0u8, 0xff, dice.roll() as u8][dice.index(3)];
-            let many = if dice.index(16) == 0 { 4096 } else { 16 };
-            let piece = vec![fill; 1 + dice.index(many)];
+            let fill = [0u8, 0xff, rng.next_u64() as u8][rng.index(3)];
+            let many = if rng.index(16) == 0 { 4096 } else { 16 };
+            let piece = vec![fill; 1 + rng.index(many)];
             data.splice(at..at, piece);
         }
         _ => {
-            let from = dice.index(other.len());
-            let end = (from + 1 + dice.index(64)).min(other.len());
+            let from = rng.index(other.len());
+            let end = (from + 1 + rng.index(64)).min(other.len());
             let piece = other[from.min(end)..end].to_vec();
-            if dice.index(2) == 0 {
+            if rng.index(2) == 0 {
                 data.splice(at..at, piece);
             } else {
                 data.truncate(at);
@@ -118,10 +118,10 @@ mod tests {
     #[test]
     fn the_same_seed_makes_the_same_inputs_and_none_is_too_long() {
         let run = |seed| {
-            let mut dice = Dice::new(seed);
+            let mut rng = Rng::new(seed);
             let mut data = vec![1, 2, 3, 4, 5, 6, 7, 8];
             for _ in 0..5_000 {
-                mutate(&mut data, b"another sample", &mut dice);
+                mutate(&mut data, b"another sample", &mut rng);
                 assert!(data.len() <= INPUT_MAX);
             }
             data

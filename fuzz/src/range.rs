@@ -39,13 +39,13 @@ fn check_well_formed(size: u64, first: u64, last: u64) {
         (format!("bytes={first}-"), &|at| first <= at),
         (format!("bytes=-{last}"), &|at| size - at <= last),
     ];
-    for (header, is_wanted) in forms {
+    for (header, is_expected) in forms {
         let sent = resolve(&[("range", &header)], size).map_or(0..0, |range| range.unwrap_or(0..size));
         for edge in [0, first, last, size, size.wrapping_sub(last)] {
             for at in [edge.wrapping_sub(1), edge, edge.wrapping_add(1)] {
                 assert_eq!(
                     sent.contains(&at),
-                    at < size && is_wanted(at),
+                    at < size && is_expected(at),
                     "byte {at} of {size} for {header}"
                 );
             }

@@ -18,7 +18,7 @@ use osd_ops::testing::MemStore;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use types::monmap::MonMap;
-use types::osdmap::{OsdMap, OsdMapIncremental, with_right_crc, without_promise};
+use types::osdmap::{OsdMap, OsdMapIncremental, with_right_crc, without_full_crc};
 use types::{Epoch, Fsid, OsdId, PgId};
 
 const OSDS: usize = 2;
@@ -41,7 +41,7 @@ fn stores(data: &[u8]) -> Option<Vec<(Superblock, MemStore)>> {
         let (inc, epoch) = (flags & INC != 0, Epoch(u32::from(*epoch)));
         let data = match (flags & AS_IT_IS != 0, inc) {
             (true, _) => Bytes::copy_from_slice(bytes),
-            (false, true) => without_promise(bytes),
+            (false, true) => without_full_crc(bytes),
             (false, false) => with_right_crc(bytes),
         };
         let oid = if inc { inc_map_oid(epoch) } else { full_map_oid(epoch) };
@@ -83,7 +83,7 @@ fn config(maps: Vec<MapSegment>, env: &TestEnv) -> RebuildConfig {
 }
 
 /// What happened, as a number: its words without what differs from one input to the next.
-fn look(what: &str) -> u64 {
+fn fingerprint(what: &str) -> u64 {
     let words: String = what.split(|c: char| !c.is_ascii_alphabetic()).filter(|w| w.len() > 2).collect();
     u64::from(crc32c::crc32c(words.as_bytes()))
 }
@@ -97,31 +97,31 @@ pub fn run(data: &[u8]) -> Vec<u64> {
         .collect();
     let history = match History::gather(&sources) {
         Ok(h) => h,
-        Err(e) => return vec![look(&e.to_string())],
+        Err(e) => return vec![fingerprint(&e.to_string())],
     };
-    let mut looks: Vec<u64> = history.damaged.iter().map(|d| look(d)).collect();
-    looks.push(1 << 32 | history.segments.len() as u64);
+    let mut fingerprints: Vec<u64> = history.damaged.iter().map(|d| fingerprint(d)).collect();
+    fingerprints.push(1 << 32 | history.segments.len() as u64);
     let env = TestEnv::new(1);
     let maps = history.segments.into_iter().map(|s| MapSegment { first: s.first, incs: s.incs }).collect();
     let made = match mon_core::rebuild(config(maps, &env), &env) {
         Ok(made) => made,
         // A history holds only maps that follow each other.
-        Err(e @ (RebuildError::NoMaps | RebuildError::Order(_))) => panic!("{e}"),
+        Err(e @ (RebuildError::NoMaps | RebuildError::OutOfOrder(_))) => panic!("{e}"),
         Err(e) => {
             let causes = std::iter::successors(std::error::Error::source(&e), |e| e.source());
-            looks.extend(causes.map(|c| look(&c.to_string())));
-            looks.push(look(&e.to_string()));
-            return looks;
+            fingerprints.extend(causes.map(|c| fingerprint(&c.to_string())));
+            fingerprints.push(fingerprint(&e.to_string()));
+            return fingerprints;
         }
     };
-    looks.push(2 << 32 | made.to_create.len() as u64);
+    fingerprints.push(2 << 32 | made.to_create.len() as u64);
     for (k, bytes) in made.keys.iter().filter(|(k, _)| k.starts_with("osdmap/full/")) {
         denc::from_bytes::<OsdMap>(bytes).unwrap_or_else(|e| panic!("{k} does not decode: {e}"));
     }
     let w = World::open_disk(made.keys);
     assert!(w.core.osdmap().epoch >= made.epoch, "the monitor starts with an older map");
     assert_eq!(w.core.osdmap().num_up(), 0, "an OSD is up that nobody saw");
-    looks
+    fingerprints
 }
 
 /// A history, as maps and the incrementals to them, by epoch.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use denc::{Encoder, Features};
 use messages::{OpCode, OsdOp, Payload};
 use objstore::{CollId, CommitToken, ObjectStore, Transaction, TxnOp};
-use replica::{Offer, Part, Place, Sum, Want};
+use replica::{Offer, Part, PartRequest, StateCursor, Sum};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,8 +46,8 @@ pub fn streams() -> Vec<Vec<u8>> {
 
 /// What monitors say to and store for each other, and a state on its way between them.
 pub fn mon_records() -> Vec<Vec<u8>> {
-    let want = Want { transfer: 7, from: Place { key: "osdmap/1".into(), at: 3 } };
-    let next = Some(Place { key: "osdmap/2".into(), at: 0 });
+    let want = PartRequest { transfer: 7, from: StateCursor { key: "osdmap/1".into(), at: 3 } };
+    let next = Some(StateCursor { key: "osdmap/2".into(), at: 0 });
     let records = vec![("osdmap/1".into(), Bytes::from_static(b"rest"))];
     let part = Part { of: want.clone(), records, next };
     let offer = Offer { transfer: 7, sum: Sum { keys: 1, bytes: 7, crc: 9 } };

@@ -259,7 +259,7 @@ fn mon_records(data: &[u8]) {
     let _ = quorum::decode_entry(&b);
     let _ = quorum::meta_id(&b);
     let _ = denc::from_bytes_exact::<replica::Offer>(&b);
-    let _ = denc::from_bytes_exact::<replica::Want>(&b);
+    let _ = denc::from_bytes_exact::<replica::PartRequest>(&b);
     let _ = denc::from_bytes_exact::<replica::Part>(&b);
     if let Ok(p) = replica::Proposal::from_bytes(&b) {
         assert_eq!(replica::Proposal::from_bytes(&p.to_bytes()).as_ref(), Ok(&p));

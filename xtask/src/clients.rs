@@ -87,7 +87,7 @@ impl Script {
     }
 
     /// Whether its head has the line `# WORD`.
-    pub fn says(&self, word: &str) -> bool {
+    pub fn has_directive(&self, word: &str) -> bool {
         self.text.lines().any(|line| line.strip_prefix("# ") == Some(word))
     }
 
@@ -122,18 +122,18 @@ impl Script {
         let needed = [
             (true, packages::CLIENTS),
             (true, packages::TOOLS),
-            (kind == Kind::Stock || self.says("needs-stock-daemons"), packages::STOCK),
-            (self.says("needs-stock-mds"), packages::FILE_SYSTEM),
-            (self.says("needs-libvirt"), packages::LIBVIRT),
-            (self.says("needs-openstack"), packages::OPENSTACK),
-            (self.says("needs-tempest"), packages::TEMPEST),
-            (self.says("needs-octavia"), packages::OCTAVIA),
-            (self.says("needs-horizon"), packages::HORIZON),
-            (self.says("needs-browser"), packages::BROWSER),
-            (self.says("needs-iscsi"), packages::ISCSI),
-            (self.says("needs-s3-client"), packages::S3_CLIENT),
-            (self.says("needs-slow-disk"), packages::SLOW_DISK),
-            (self.says("needs-power-cuts"), packages::POWER_CUTS),
+            (kind == Kind::Stock || self.has_directive("needs-stock-daemons"), packages::STOCK),
+            (self.has_directive("needs-stock-mds"), packages::FILE_SYSTEM),
+            (self.has_directive("needs-libvirt"), packages::LIBVIRT),
+            (self.has_directive("needs-openstack"), packages::OPENSTACK),
+            (self.has_directive("needs-tempest"), packages::TEMPEST),
+            (self.has_directive("needs-octavia"), packages::OCTAVIA),
+            (self.has_directive("needs-horizon"), packages::HORIZON),
+            (self.has_directive("needs-browser"), packages::BROWSER),
+            (self.has_directive("needs-iscsi"), packages::ISCSI),
+            (self.has_directive("needs-s3-client"), packages::S3_CLIENT),
+            (self.has_directive("needs-slow-disk"), packages::SLOW_DISK),
+            (self.has_directive("needs-power-cuts"), packages::POWER_CUTS),
         ];
         let named = self.values("needs-debian").into_iter().flat_map(str::split_whitespace);
         needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().chain(named).collect()
@@ -150,22 +150,22 @@ impl Script {
         // (The cloud is ours, also on a stock cluster.)
         let loligo = profile.loligo()?;
         let mut variables = vec![("LOLIGO", loligo.clone())];
-        if self.says("needs-client-lib") {
+        if self.has_directive("needs-client-lib") {
             variables.push(("CLIENT_LIB", client_lib::build(profile)?));
         }
-        if self.says("needs-kernel") {
+        if self.has_directive("needs-kernel") {
             variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
         }
-        if self.says("needs-debian-13") {
+        if self.has_directive("needs-debian-13") {
             variables.extend([("DEBIAN_13", packages::debian_13()?), ("XTASK", std::env::current_exe()?)]);
         }
-        if self.says("needs-guest-disk") {
+        if self.has_directive("needs-guest-disk") {
             variables.push(("GUEST_DISK", crate::guest::build("guest")?));
         }
-        if self.says("needs-browser") {
+        if self.has_directive("needs-browser") {
             variables.push(("BROWSER_PYTHON", packages::browser_python()?));
         }
-        if self.says("needs-python-tools") {
+        if self.has_directive("needs-python-tools") {
             variables.push(("PYTHON_TOOLS", packages::python_tools()?));
         }
         let examples = self.values("needs-example");
@@ -176,7 +176,7 @@ impl Script {
         if let Some(release) = release {
             variables.push(("RELEASED", build::released(&release.commit, Profile::Dev)?));
         }
-        if self.says("needs-package") && std::env::var_os("PROGRAM").is_none() {
+        if self.has_directive("needs-package") && std::env::var_os("PROGRAM").is_none() {
             variables.push(("PACKAGE", deploy::build_package(&loligo, &client_lib::build(profile)?)?));
         }
         let code = ("UNOPTIMIZED_CODE_MIB", profile.unoptimized_code_mib().to_string().into());
@@ -191,35 +191,38 @@ impl Script {
         let mut cluster = Cluster::fresh(kind, &format!("c/{}", name.replace('/', "-")), 3)?;
         let start = Instant::now();
         // In a folder of its own: fio and others drop files where they run.
-        let place = cluster.dir.join("w");
-        fs::create_dir_all(&place)?;
+        let dir = cluster.dir.join("w");
+        fs::create_dir_all(&dir)?;
         let mut command = cluster.command("bash");
         command
             .arg(Script::path(&self.name))
-            .current_dir(&place)
+            .current_dir(&dir)
             .envs(environment(short).into_iter().filter(|(name, _)| std::env::var_os(name).is_none()))
             .envs(variables)
-            .env("TMPDIR", &place)
+            .env("TMPDIR", &dir)
             .env("RUN_DIR", cluster.dir.join("run"));
         // (Other jobs share the processors.)
         let limit = self.limit()? * if short || build::is_built() { 4 } else { 1 };
         let mut result = util::with_heartbeat("running", || cluster.logged(command, LOG, limit));
-        let _ = fs::remove_dir_all(&place);
+        let _ = fs::remove_dir_all(&dir);
         let dead = cluster.dead();
         if result.is_ok() && !dead.is_empty() {
             result = Err(anyhow::anyhow!("{} died meanwhile", dead.join(" ")));
         }
         let seconds = start.elapsed().as_secs_f64();
-        let said = read_lossy(&cluster.dir.join(LOG));
+        let output = read_lossy(&cluster.dir.join(LOG));
         let Err(e) = result else {
             // Its steps with their times, for whoever wants to make it faster.
-            said.lines().filter(|l| build::is_built() && l.starts_with("-- ")).for_each(|l| println!("{l}"));
+            output
+                .lines()
+                .filter(|l| build::is_built() && l.starts_with("-- "))
+                .for_each(|l| println!("{l}"));
             println!("ok     {name:<16} {seconds:6.1} s");
             return Ok(None);
         };
         println!("FAILED {name:<16} {seconds:6.1} s\n{e:#}\n{}", cluster.log_tails(15));
         cluster.keep();
-        Ok(Some(format!("{name}: {}", reason(&said))))
+        Ok(Some(format!("{name}: {}", reason(&output))))
     }
 }
 
@@ -243,9 +246,9 @@ fn select(all: Vec<Script>, words: &[String]) -> anyhow::Result<Vec<Script>> {
 
 /// Why a script failed, in one line, from what it wrote: the step that it was at, and what it said of the
 /// failure. The daemons' logs that follow in its output would push it out of a short report.
-fn reason(said: &str) -> String {
+fn reason(output: &str) -> String {
     const CHARS_MAX: usize = 800;
-    let lines = || said.lines();
+    let lines = || output.lines();
     // An exception of Python ends with a line such as `AssertionError: ...`.
     let is_failure =
         |l: &str| l.starts_with("FAILED: ") || l.split(':').next().is_some_and(|w| w.ends_with("Error"));
@@ -274,7 +277,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let scripts = select(Script::all()?, &args)?;
     let mut failed = Vec::new();
     for script in &scripts {
-        if kind == Kind::Stock && script.says("loligo-only") {
+        if kind == Kind::Stock && script.has_directive("loligo-only") {
             println!("-      {:<16} uses loligo itself", script.name);
             continue;
         }
@@ -301,11 +304,11 @@ mod tests {
 
     #[test]
     fn a_failure_is_told_in_one_line() {
-        let said = "-- one\n-- two\nsh: no such file\nFAILED: 'a' is not 'b'\n==> log <==\nx\nFAILED: /n.sh (exit 1)\n";
+        let output = "-- one\n-- two\nsh: no such file\nFAILED: 'a' is not 'b'\n==> log <==\nx\nFAILED: /n.sh (exit 1)\n";
         assert!(
             reason("-- one\nsame(a)\nAssertionError: b\nx\nFAILED: c").starts_with("-- one: same(a): Assert")
         );
-        assert!(reason(said).starts_with("-- two: sh: no such file: FAILED: 'a' is not 'b' | ==> log"));
+        assert!(reason(output).starts_with("-- two: sh: no such file: FAILED: 'a' is not 'b' | ==> log"));
         assert_eq!(reason("-- one\nkilled"), "killed");
         assert_eq!(reason(""), "");
     }

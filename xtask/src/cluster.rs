@@ -138,7 +138,7 @@ impl Cluster {
     }
 
     /// What `ceph ARGS --format json` answers.
-    pub fn ask(&self, args: &[&str]) -> anyhow::Result<serde_json::Value> {
+    pub fn query(&self, args: &[&str]) -> anyhow::Result<serde_json::Value> {
         let mut command = self.command("timeout");
         command.args(["-k", "5", "30", "ceph"]).args(args).args(["--format", "json"]).stderr(Stdio::null());
         let out = command.output()?;
@@ -209,7 +209,7 @@ impl Cluster {
         let mut clean_at = None;
         loop {
             let last;
-            match self.ask(&["status"]) {
+            match self.query(&["status"]) {
                 Ok(status) => {
                     let number = |v: &serde_json::Value| v.as_u64().unwrap_or(0);
                     let map = &status["osdmap"];

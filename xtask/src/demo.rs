@@ -77,7 +77,7 @@ fn heading(text: &str) {
     println!("\n== {text}");
 }
 
-fn story(sh: &mut Shell, client_lib: Option<&Path>) -> anyhow::Result<()> {
+fn scenario(sh: &mut Shell, client_lib: Option<&Path>) -> anyhow::Result<()> {
     heading("one command starts a monitor, three OSDs, the cloud and its agent");
     let library = client_lib.map(|at| format!(" --client-lib '{}'", at.display())).unwrap_or_default();
     sh.run(&format!("loligo up --dir $D --cloud{library}"))?;
@@ -165,7 +165,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         sh.run("loligo down --dir $D")?;
         fs::remove_dir_all(&sh.dir)?;
     }
-    let result = story(&mut sh, client_lib.as_deref());
+    let result = scenario(&mut sh, client_lib.as_deref());
     if keep {
         println!("\nthe cloud stays up: . {}/openrc", sh.dir.display());
         return result;

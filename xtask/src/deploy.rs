@@ -76,19 +76,19 @@ fn lab(args: &[String]) -> anyhow::Result<Command> {
         script.env("CLIENT_LIB", &library);
         script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);
-        let is_told = |name: &str| args.is_empty() || args.iter().any(|story| story == name);
-        if is_told("debian13") {
+        let is_selected = |name: &str| args.is_empty() || args.iter().any(|scenario| scenario == name);
+        if is_selected("debian13") {
             packages::ensure(&["tpm2-tools"])?;
             script.env("REPOSITORY", repository::build(&build_package(&program, &library)?, None)?);
         }
-        if is_told("soak") {
+        if is_selected("soak") {
             packages::ensure(&["python3-cephfs"])?;
         }
-        if is_told("page_disks") {
+        if is_selected("page_disks") {
             packages::ensure(packages::BROWSER)?;
             script.env("BROWSER_PYTHON", packages::browser_python()?);
         }
-        if is_told("released_cloud") {
+        if is_selected("released_cloud") {
             let release = releases::find("0.2")?.context("0.2 is no release")?;
             script.env("RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }

@@ -29,18 +29,18 @@ fn run_one(
     command.args(["run", target, &seconds.to_string(), &seed.to_string()]).arg(dir);
     command.stdout(file.try_clone()?).stderr(file);
     let result = util::run_limited(&mut command, Duration::from_secs(seconds * 2 + 120));
-    let mut said = fs::read_to_string(&log).unwrap_or_default();
-    let in_hand = dir.join(format!("{target}.current"));
+    let mut output = fs::read_to_string(&log).unwrap_or_default();
+    let current_input = dir.join(format!("{target}.current"));
     if let Err(e) = &result
-        && in_hand.exists()
-        && !said.contains("FOUND")
+        && current_input.exists()
+        && !output.contains("FOUND")
     {
-        said += &format!(
+        output += &format!(
             "FOUND in {target}: {e:#}\nreplay: cargo xtask fuzz {target} --replay {}\n",
-            in_hand.display()
+            current_input.display()
         );
     }
-    Ok((said, result.is_ok()))
+    Ok((output, result.is_ok()))
 }
 
 /// The task.
@@ -85,9 +85,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             scope.spawn(|| {
                 loop {
                     let Some(target) = queue.lock().ok().and_then(|mut q| q.next()) else { return };
-                    let (said, good) = run_one(&binary, target, seconds, seed, &dir)
+                    let (output, good) = run_one(&binary, target, seconds, seed, &dir)
                         .unwrap_or_else(|e| (format!("{target}: {e:#}\n"), false));
-                    print!("{said}");
+                    print!("{output}");
                     if !good && let Ok(mut f) = failed.lock() {
                         f.push(target.clone());
                     }

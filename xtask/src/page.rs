@@ -11,7 +11,7 @@ pub const DOC: &str = "docs/reference/performance.md";
 pub const ROUNDS: usize = 3;
 
 /// What a program prints, trimmed; nothing when it cannot run.
-pub fn said_by(program: &str, args: &[&str]) -> String {
+pub fn output_of(program: &str, args: &[&str]) -> String {
     let out = Command::new(program).args(args).output();
     out.map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned()).unwrap_or_default()
 }
@@ -30,7 +30,7 @@ pub fn machine() -> String {
         .lines()
         .find_map(|l| l.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.trim().parse().ok())
         .unwrap_or(0);
-    format!("{cores} cores ({model}), {} GiB, Linux {}", kib >> 20, said_by("uname", &["-r"]))
+    format!("{cores} cores ({model}), {} GiB, Linux {}", kib >> 20, output_of("uname", &["-r"]))
 }
 
 /// Puts `text` between the marks of `task` in the page; a page without them gets them at its end.

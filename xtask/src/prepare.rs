@@ -12,7 +12,7 @@ const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "r
 /// Most scripts run in a network of their own, where they cannot reach apt.
 fn install_for(tier: Tier) -> anyhow::Result<()> {
     let scripts = jobs::scripts_of(tier)?;
-    let scripts = || scripts.iter().filter(|script| !script.says("downloads"));
+    let scripts = || scripts.iter().filter(|script| !script.has_directive("downloads"));
     let mut wanted = packages::ALL.concat();
     wanted.extend(scripts().flat_map(|script| script.packages(Kind::Loligo)));
     wanted.sort_unstable();
@@ -20,7 +20,7 @@ fn install_for(tier: Tier) -> anyhow::Result<()> {
     packages::ensure(&wanted)?;
     packages::guest_kernel()?;
     packages::browser_python()?;
-    if scripts().any(|script| script.says("needs-debian-13")) {
+    if scripts().any(|script| script.has_directive("needs-debian-13")) {
         packages::debian_13()?;
     }
     Ok(())

@@ -36,7 +36,7 @@ const USAGE: &str = "usage: cargo xtask scale [--osds N] [--pgs N] [--seconds N]
 /// The process of the simulated OSDs or hosts.
 struct Crowd {
     child: Child,
-    orders: ChildStdin,
+    commands: ChildStdin,
     answers: BufReader<ChildStdout>,
 }
 
@@ -49,16 +49,16 @@ impl Crowd {
             .stderr(fs::File::create(log)?)
             .spawn()
             .with_context(|| program.display().to_string())?;
-        let orders = child.stdin.take().context("stdin")?;
+        let commands = child.stdin.take().context("stdin")?;
         let answers = BufReader::new(child.stdout.take().context("stdout")?);
-        Ok(Crowd { child, orders, answers })
+        Ok(Crowd { child, commands, answers })
     }
 
-    fn tell(&mut self, order: &Value) -> anyhow::Result<Value> {
-        writeln!(self.orders, "{order}").with_context(|| format!("the crowd is gone ({order})"))?;
+    fn send(&mut self, command: &Value) -> anyhow::Result<Value> {
+        writeln!(self.commands, "{command}").with_context(|| format!("the crowd is gone ({command})"))?;
         let mut line = String::new();
         self.answers.read_line(&mut line)?;
-        ensure!(!line.is_empty(), "the crowd ended at {order}");
+        ensure!(!line.is_empty(), "the crowd ended at {command}");
         Ok(serde_json::from_str(&line)?)
     }
 }
@@ -105,7 +105,7 @@ fn usage(c: &Cluster) -> anyhow::Result<Usage> {
 
 /// The monitor's log since its start: proposals and their bytes. (Stock counts both under the same names.)
 fn logged(c: &Cluster) -> anyhow::Result<(u64, u64)> {
-    let dump = c.ask(&["daemon", "mon.a", "perf", "dump", "paxos"])?;
+    let dump = c.query(&["daemon", "mon.a", "perf", "dump", "paxos"])?;
     let n = |name: &str| dump["paxos"]["begin_bytes"][name].as_u64();
     n("avgcount").zip(n("sum")).with_context(|| format!("no paxos begin_bytes: {dump}"))
 }
@@ -140,7 +140,7 @@ struct Found {
     pgs_reported: f64,
     changes: Vec<Change>,
     status_ms: f64,
-    ask_ms: f64,
+    request_ms: f64,
     rss: u64,
     peak: u64,
     peak_again: u64,
@@ -176,7 +176,7 @@ fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
     let mut calm = 0;
     // (A change that moves PGs shows a moment later.)
     while calm < 5 {
-        let s = crowd.tell(&json!({ "do": "state" }))?;
+        let s = crowd.send(&json!({ "do": "state" }))?;
         let all = number(&s["active"]) == osds as f64 && number(&s["pgs_active"]) == pgs as f64;
         calm = if all { calm + 1 } else { 0 };
         ensure!(start.elapsed() < CLEAN_LIMIT, "not all serve: {s}");
@@ -188,14 +188,14 @@ fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
 fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -> anyhow::Result<Found> {
     let mut crowd = Crowd::start(program, &[&c.conf()], &c.dir.join("crowd.log"))?;
     util::progress(&format!("{osds} OSDs get their keys"));
-    let create_ms = number(&crowd.tell(&json!({ "do": "create", "osds": osds }))?["ms"]);
+    let create_ms = number(&crowd.send(&json!({ "do": "create", "osds": osds }))?["ms"]);
     c.quiet("ceph", &["osd", "crush", "rule", "create-replicated", "hosts", "default", "host"])?;
     util::progress("all boot");
     let before = usage(c)?;
-    let boot_ms = number(&crowd.tell(&json!({ "do": "boot" }))?["ms"]);
+    let boot_ms = number(&crowd.send(&json!({ "do": "boot" }))?["ms"]);
     c.wait_clean(osds, CLEAN_LIMIT)?;
     let booted = usage(c)?;
-    let boot_map_bytes = number(&crowd.tell(&json!({ "do": "state" }))?["map_bytes"]) as u64;
+    let boot_map_bytes = number(&crowd.send(&json!({ "do": "state" }))?["map_bytes"]) as u64;
     util::progress(&format!("up after {boot_ms:.0} ms; pools with {pgs} PGs"));
     let start = Instant::now();
     for (n, size) in pools(pgs).into_iter().enumerate() {
@@ -209,20 +209,20 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
     util::progress(&format!("active+clean after {clean_ms:.0} ms; {seconds} s of nothing but reports"));
     std::thread::sleep(Duration::from_secs(10.min(seconds)));
     let idle =
-        |crowd: &mut Crowd| anyhow::Ok((usage(c)?, crowd.tell(&json!({ "do": "state" }))?, Instant::now()));
+        |crowd: &mut Crowd| anyhow::Ok((usage(c)?, crowd.send(&json!({ "do": "state" }))?, Instant::now()));
     let (u0, s0, t0) = idle(&mut crowd)?;
     std::thread::sleep(Duration::from_secs(seconds));
     let (u1, s1, t1) = idle(&mut crowd)?;
     let secs = (t1 - t0).as_secs_f64();
     let rate = |name: &str| (number(&s1[name]) - number(&s0[name])) / secs;
     let mut status_ms = Vec::new();
-    let mut ask_ms = Vec::new();
+    let mut request_ms = Vec::new();
     for _ in 0..11 {
         let start = Instant::now();
-        c.ask(&["status"])?;
+        c.query(&["status"])?;
         status_ms.push(millis(start.elapsed()));
         let status = json!({ "do": "ask", "command": { "prefix": "status", "format": "json" } });
-        ask_ms.push(number(&crowd.tell(&status)?["ms"]));
+        request_ms.push(number(&crowd.send(&status)?["ms"]));
     }
     let mut changes = Vec::new();
     let last = osds as i64 - 1;
@@ -238,7 +238,7 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
         ("`osd unset noout`", json!({ "prefix": "osd unset", "key": "noout" })),
     ] {
         let (before, log) = (usage(c)?, logged(c)?);
-        let a = crowd.tell(&json!({ "do": "change", "command": command }))?;
+        let a = crowd.send(&json!({ "do": "change", "command": command }))?;
         let cpu_ms = usage(c)?.cpu_ms - before.cpu_ms;
         settle(&mut crowd, osds, pgs)?;
         let log_now = logged(c)?;
@@ -252,7 +252,7 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
             cpu_ms,
         });
     }
-    let state = crowd.tell(&json!({ "do": "state" }))?;
+    let state = crowd.send(&json!({ "do": "state" }))?;
     for broken in ["mon_breaks", "mgr_breaks", "bad_maps"] {
         ensure!(number(&state[broken]) == 0.0, "{broken}: {state}");
     }
@@ -280,7 +280,7 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
         pgs_reported: rate("pgs_reported"),
         changes,
         status_ms: median(status_ms),
-        ask_ms: median(ask_ms),
+        request_ms: median(request_ms),
         rss: held.rss,
         peak: held.peak,
         peak_again: usage(c)?.peak,
@@ -320,7 +320,7 @@ fn tables(f: &Found) -> (String, Vec<String>) {
             f.idle_out / 1_048_576.0
         ),
     );
-    row("`ceph -s`, p50", format!("{:.0} ms; the command alone {:.1} ms", f.status_ms, f.ask_ms));
+    row("`ceph -s`, p50", format!("{:.0} ms; the command alone {:.1} ms", f.status_ms, f.request_ms));
     row(
         "the monitor is killed and started, until all is active+clean",
         format!("{:.1} s", f.restart_ms / 1000.0),
@@ -382,8 +382,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         Ok(f) => f,
         Err(e) => {
             c.keep();
-            let said = util::tail(&c.dir.join("crowd.log"), 10);
-            bail!("{e:#}\n{said}{}", c.log_tails(15));
+            let output = util::tail(&c.dir.join("crowd.log"), 10);
+            bail!("{e:#}\n{output}{}", c.log_tails(15));
         }
     };
     let (table, missed) = tables(&found);

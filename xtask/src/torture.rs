@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::packages;
 use crate::util;
 use anyhow::{Context, bail, ensure};
-use dice::Dice;
+use rng::Rng;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
@@ -29,7 +29,7 @@ const POOL: &str = "torture";
 /// Resident memory that an idle daemon of ours may have.
 const RSS_MAX_BYTES: u64 = 64 << 20;
 /// In how long `loligo up` is to reach HEALTH_OK (reported, not enforced: machines differ).
-const UP_WANTED: Duration = Duration::from_secs(3);
+const UP_TARGET: Duration = Duration::from_secs(3);
 /// How long all PGs may take to become clean after the last daemon came back.
 const CLEAN_LIMIT: Duration = Duration::from_secs(120);
 /// How long one pass of fio (write, then verify) may take, kills included.
@@ -52,7 +52,7 @@ fn idle(c: &Cluster) -> anyhow::Result<()> {
     println!(
         "up: 1 monitor and {OSDS} OSDs in {:.2} s (wanted: under {} s)",
         c.up_time.as_secs_f64(),
-        UP_WANTED.as_secs()
+        UP_TARGET.as_secs()
     );
     let bound = RSS_MAX_BYTES + (Profile::Dev.unless_chosen()?.unoptimized_code_mib() << 20);
     let mut over = Vec::new();
@@ -99,7 +99,7 @@ fn resting(c: &Cluster, verb: &str) -> anyhow::Result<()> {
 }
 
 /// Kills one OSD after the other while fio runs.
-fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
+fn rolling(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
     c.quiet("rbd", &["create", &format!("{POOL}/rolling"), "--size", "64M"])?;
     resting(c, "write")?;
     let end = Instant::now() + form.rolling;
@@ -122,7 +122,7 @@ fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
                 util::progress(&format!("kill -9 {victim}"));
                 c.kill(std::slice::from_ref(&victim))?;
                 kills += 1;
-                let back = Instant::now() + Duration::from_millis(500 + dice.below(4_000));
+                let back = Instant::now() + Duration::from_millis(500 + rng.below(4_000));
                 // Other copies answer in the place of the victim's. A PG that was not clean may wait for it.
                 if is_clean {
                     resting(c, "check").with_context(|| format!("after kill {kills}, of {victim}"))?;
@@ -130,9 +130,9 @@ fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
                 std::thread::sleep(back.saturating_duration_since(Instant::now()));
                 c.start_dead()?;
                 // Mostly the next one dies when all is well again; now and then while recovery still runs.
-                is_clean = dice.below(4) != 0;
+                is_clean = rng.below(4) != 0;
                 if !is_clean {
-                    std::thread::sleep(Duration::from_millis(1_000 + dice.below(3_000)));
+                    std::thread::sleep(Duration::from_millis(1_000 + rng.below(3_000)));
                 } else {
                     let took = c.wait_clean(OSDS, CLEAN_LIMIT)?;
                     util::progress(&format!("{victim} is back, clean after {:.1} s", took.as_secs_f64()));
@@ -207,10 +207,10 @@ impl Drop for Writer {
 }
 
 /// Kills everything at once in mid-load, and checks every acknowledged write after the restart.
-fn blackout(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
+fn blackout(c: &Cluster, form: &Form, rng: &mut Rng) -> anyhow::Result<()> {
     for round in 1..=form.blackouts {
         let writer = Writer::start(c)?;
-        std::thread::sleep(form.load + Duration::from_millis(dice.below(1_000)));
+        std::thread::sleep(form.load + Duration::from_millis(rng.below(1_000)));
         let all = c.daemons();
         util::progress(&format!("kill -9 {}", all.join(" ")));
         c.kill(&all)?;
@@ -234,8 +234,8 @@ fn blackout(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
             .env("POOL", POOL);
         c.logged(check, "check.log", Duration::from_secs(120))
             .with_context(|| format!("blackout {round}"))?;
-        let said = util::tail(&c.dir.join("check.log"), 1);
-        println!("blackout {round}: clean after {:.1} s; {}", took.as_secs_f64(), said.trim());
+        let output = util::tail(&c.dir.join("check.log"), 1);
+        println!("blackout {round}: clean after {:.1} s; {}", took.as_secs_f64(), output.trim());
     }
     Ok(())
 }
@@ -269,19 +269,19 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
-    let place = if is_cloud { "torture-cloud" } else { "torture" };
+    let dir_name = if is_cloud { "torture-cloud" } else { "torture" };
     let mut c = match loligo {
-        Some(binary) => Cluster::fresh_of(kind, binary.into(), place, OSDS)?,
-        None => Cluster::fresh(kind, place, OSDS)?,
+        Some(binary) => Cluster::fresh_of(kind, binary.into(), dir_name, OSDS)?,
+        None => Cluster::fresh(kind, dir_name, OSDS)?,
     };
-    let mut dice = Dice::new(seed);
+    let mut rng = Rng::new(seed);
     let result = if is_cloud {
         cloud(&c, if is_short { 10 } else { 200 }, seed, is_real)
     } else {
         idle(&c)
             .and_then(|()| make_pool(&c))
-            .and_then(|()| rolling(&c, &form, &mut dice))
-            .and_then(|()| blackout(&c, &form, &mut dice))
+            .and_then(|()| rolling(&c, &form, &mut rng))
+            .and_then(|()| blackout(&c, &form, &mut rng))
     };
     if let Err(e) = result {
         c.keep();

@@ -37,7 +37,7 @@ pub fn run(program: &str, args: &[&str]) -> anyhow::Result<()> {
 }
 
 /// Does work that may be silent for long. A terminal is told every few seconds that it goes on.
-pub fn with_heartbeat<T>(doing: &str, work: impl FnOnce() -> T) -> T {
+pub fn with_heartbeat<T>(activity: &str, work: impl FnOnce() -> T) -> T {
     const INTERVAL: Duration = Duration::from_secs(10);
     if !std::io::stderr().is_terminal() {
         return work();
@@ -48,7 +48,7 @@ pub fn with_heartbeat<T>(doing: &str, work: impl FnOnce() -> T) -> T {
         scope.spawn(move || {
             while ended.recv_timeout(INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
                 // (Over cargo's bar, which it then draws again below.)
-                eprintln!("\r\x1b[K   still {doing} ({} s)", start.elapsed().as_secs());
+                eprintln!("\r\x1b[K   still {activity} ({} s)", start.elapsed().as_secs());
             }
         });
         let _running = running;

@@ -7,7 +7,7 @@
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine, said_by};
+use crate::page::{DOC, into_page, machine, output_of};
 use crate::util;
 use anyhow::{Context, ensure};
 use std::fs;
@@ -93,8 +93,8 @@ impl Cloud {
             let (name, value) = line.split_once('\t')?;
             Some((name.to_owned(), value.parse().ok()?))
         };
-        let said = String::from_utf8_lossy(&out.stdout);
-        said.lines().map(|l| figure(l).with_context(|| format!("{SCRIPT} said {l:?}"))).collect()
+        let output = String::from_utf8_lossy(&out.stdout);
+        output.lines().map(|l| figure(l).with_context(|| format!("{SCRIPT} said {l:?}"))).collect()
     }
 }
 
@@ -188,7 +188,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let text = format!(
         "Measured on {}. Stock: Debian's Nova {}.\n\n{}",
         machine(),
-        said_by("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
+        output_of("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
         table(&stock, &ours) + &verdict::table(&checks)
     );
     println!("\n{text}");

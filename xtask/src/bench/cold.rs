@@ -56,9 +56,9 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     packages::ensure(packages::SLOW_DISK)?;
     let mut all: [Lines; 3] = Default::default();
     for subject in run.turns(run.rounds) {
-        let said = one_round(subject, run.seconds)?;
-        said.lines().for_each(|line| println!("{:<8} cold {line}", subject.role.name()));
-        all[subject.role as usize].add(&said)?;
+        let output = one_round(subject, run.seconds)?;
+        output.lines().for_each(|line| println!("{:<8} cold {line}", subject.role.name()));
+        all[subject.role as usize].add(&output)?;
     }
     let [stock, ours, baseline] = &all;
     let mut report = Report::default();

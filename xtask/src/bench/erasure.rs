@@ -5,7 +5,7 @@ use super::part::{Report, Role, Run, Subject};
 use super::runs::{Lines, run_script};
 use super::verdict::{Bound, Check};
 use crate::cluster::{Cluster, Kind};
-use crate::page::said_by;
+use crate::page::output_of;
 use crate::{packages, util};
 use anyhow::ensure;
 use std::time::Duration;
@@ -72,8 +72,8 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
     let example = ["run", "--locked", "--release", "--package", "ec", "--example", "ec_speed"];
     let (mut isal, mut ours) = (Lines::default(), Lines::default());
     for _ in 0..rounds {
-        isal.add(&speeds(&said_by(ISAL, &[])))?;
-        ours.add(&speeds(&said_by("cargo", &example)))?;
+        isal.add(&speeds(&output_of(ISAL, &[])))?;
+        ours.add(&speeds(&output_of("cargo", &example)))?;
     }
     ensure!(!isal.is_empty() && !ours.is_empty(), "{ISAL} or the example ec_speed printed no speeds");
     report.tables += "\n| GB/s on one core, shards of 64 KiB | ISA-L encodes | loligo | ISA-L decodes | loligo |\n|---|---|---|---|---|\n";
@@ -97,14 +97,14 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     let (mut all, mut replicated): ([[Lines; 2]; 2], Lines) = Default::default();
     for subject in run.turns(run.rounds).filter(|subject| subject.role != Role::Baseline) {
         for ((k, m), by_role) in CODES.into_iter().zip(&mut all) {
-            let said = one_round(subject, (k, m), run.seconds)?;
-            said.lines().for_each(|line| println!("{:<8} {k}+{m} {line}", subject.role.name()));
-            by_role[subject.role as usize].add(&said)?;
+            let output = one_round(subject, (k, m), run.seconds)?;
+            output.lines().for_each(|line| println!("{:<8} {k}+{m} {line}", subject.role.name()));
+            by_role[subject.role as usize].add(&output)?;
         }
         if subject.role == Role::Loligo {
-            let said = replicated_round(subject, run.seconds)?;
-            said.lines().for_each(|line| println!("{:<8} 3x  {line}", subject.role.name()));
-            replicated.add(&said)?;
+            let output = replicated_round(subject, run.seconds)?;
+            output.lines().for_each(|line| println!("{:<8} 3x  {line}", subject.role.name()));
+            replicated.add(&output)?;
         }
     }
     let mut report = Report::default();

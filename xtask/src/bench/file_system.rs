@@ -130,7 +130,7 @@ impl<'a> Mds<'a> {
         command.stdout(Stdio::null()).stderr(fs::File::create(&errors)?);
         let mut mds = Mds { cluster, name, process: command.spawn()? };
         let deadline = Instant::now() + LIMIT;
-        while !cluster.ask(&["fs", "get", name])?.to_string().contains("\"up:active\"") {
+        while !cluster.query(&["fs", "get", name])?.to_string().contains("\"up:active\"") {
             let is_starting = mds.process.try_wait()?.is_none() && Instant::now() < deadline;
             ensure!(is_starting, "the MDS is not active:\n{}", util::tail(&errors, 10));
         }

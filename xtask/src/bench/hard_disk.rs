@@ -66,9 +66,9 @@ pub(super) fn measure(run: &Run, layout: &str) -> anyhow::Result<Report> {
     packages::ensure(packages::SLOW_DISK)?;
     let mut all: [Lines; 2] = Default::default();
     for subject in run.turns(run.rounds).filter(|subject| subject.role != Role::Baseline) {
-        let said = one_round(subject, layout, run.seconds)?;
-        said.lines().for_each(|line| println!("{:<8} {layout} {line}", subject.role.name()));
-        all[subject.role as usize].add(&said)?;
+        let output = one_round(subject, layout, run.seconds)?;
+        output.lines().for_each(|line| println!("{:<8} {layout} {line}", subject.role.name()));
+        all[subject.role as usize].add(&output)?;
     }
     let [stock, ours] = &all;
     if stock.is_empty() || ours.is_empty() {

@@ -4,7 +4,7 @@ use super::runs::{median, run_script};
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{ROUNDS, machine, said_by, write_page};
+use crate::page::{ROUNDS, machine, output_of, write_page};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::time::Duration;
@@ -89,7 +89,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let text = format!(
         "Measured on {}. tgt {}. loligo's `{}` build, `--seconds {seconds} --rounds {rounds}`.\n\n{tables}",
         machine(),
-        said_by("tgtd", &["--version"]),
+        output_of("tgtd", &["--version"]),
         profile.name()
     );
     println!("\n{text}");

@@ -23,7 +23,7 @@ mod verdict;
 
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
-use crate::page::{ROUNDS, machine, said_by, write_page};
+use crate::page::{ROUNDS, machine, output_of, write_page};
 use crate::{client_lib, packages, releases, util};
 use anyhow::{Context, ensure};
 use part::{Report, Role, Run, Subject};
@@ -204,10 +204,10 @@ fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
         "--name=bench-disk --directory=target --numjobs=3 --unlink=1 --size=256m --overwrite=1 --rw=write --bs=4m --direct=1 \
          --fdatasync=4 --group_reporting --time_based --ramp_time=1 --runtime={seconds} --minimal"
     );
-    let said = said_by("fio", &job.split(' ').collect::<Vec<_>>());
+    let output = output_of("fio", &job.split(' ').collect::<Vec<_>>());
     // (Field 48 of fio's terse form is the written KiB/s.)
-    let kib = said.split(';').nth(47).and_then(|field| field.parse::<f64>().ok());
-    Ok(kib.with_context(|| format!("fio said {said:?}"))? / 1024.0)
+    let kib = output.split(';').nth(47).and_then(|field| field.parse::<f64>().ok());
+    Ok(kib.with_context(|| format!("fio said {output:?}"))? / 1024.0)
 }
 
 /// loligo's cluster beside another.
@@ -333,7 +333,7 @@ fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
         let text = format!(
             "Measured on {}. Stock: {}. loligo's `{}` build, `--seconds {} --rounds {}`.\n\n{}{}",
             machine(),
-            said_by("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" "),
+            output_of("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" "),
             run.profile.name(),
             run.seconds,
             run.rounds,

@@ -22,8 +22,8 @@ pub fn run_script(
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
     if let Err(e) = util::run_limited(&mut load, limit) {
         cluster.keep();
-        let (name, said) = (cluster.kind.name(), util::tail(&err, 10));
-        anyhow::bail!("{script} on {name}: {e:#}\n{said}{}", cluster.log_tails(15));
+        let (name, output) = (cluster.kind.name(), util::tail(&err, 10));
+        anyhow::bail!("{script} on {name}: {e:#}\n{output}{}", cluster.log_tails(15));
     }
     Ok(fs::read_to_string(&out)?)
 }

@@ -53,8 +53,8 @@ pub fn task((name, tools): (&str, &[&str]), mut args: Vec<String>) -> anyhow::Re
     command.env("LOLIGO", loligo).env("PYTHONPATH", "tests/clients/cloud:tests/clients/cloud/balancers");
     let output = command.stderr(Stdio::inherit()).output()?;
     ensure!(output.status.success(), "{script} failed; logs are in {}", dir.display());
-    let said = String::from_utf8_lossy(&output.stdout);
-    let figures: Vec<(&str, f64)> = said
+    let text = String::from_utf8_lossy(&output.stdout);
+    let figures: Vec<(&str, f64)> = text
         .lines()
         .filter_map(|line| line.split_once('\t'))
         .filter_map(|(n, v)| Some((n, v.parse().ok()?)))

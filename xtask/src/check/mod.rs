@@ -1,7 +1,7 @@
 //! `cargo xtask check` (read-only) and `cargo xtask fix` (writes).
 
 pub mod advisories;
-mod circles;
+mod cycles;
 mod lint;
 mod manual;
 mod tidy;
@@ -14,7 +14,7 @@ use crate::workspace;
 /// Those that need `raft` would take minutes more: the long tier builds them as shipped.
 const WITH_TEST_FEATURES: [&str; 4] = ["mds-core", "osd-ops", "pg", "store-core"];
 
-fn house_rules() -> anyhow::Result<()> {
+fn tidy_rules() -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all", "--check"])?;
     let problems = tidy::problems();
     for p in &problems {
@@ -43,8 +43,8 @@ fn clippy(words: &[String]) -> anyhow::Result<()> {
 /// Formatting, tidy rules, the manual, lints of scripts, clippy, and a check without test features.
 pub fn check(args: &[String]) -> anyhow::Result<()> {
     match args {
-        [] => house_rules().and_then(|()| clippy(&[])),
-        [flag] if flag == "--no-clippy" => house_rules(),
+        [] => tidy_rules().and_then(|()| clippy(&[])),
+        [flag] if flag == "--no-clippy" => tidy_rules(),
         [flag] if flag == "--advisories" => advisories::check(),
         [flag, crates @ ..] if flag == "--clippy" => clippy(crates),
         _ => anyhow::bail!("usage: cargo xtask check [--clippy [CRATE]... | --no-clippy | --advisories]"),

@@ -3,7 +3,7 @@
 //!
 //! The rules are those of `docs/design/architecture.md`; a rule changes there and here together.
 
-use super::circles;
+use super::cycles;
 use crate::util::root;
 use crate::workspace::{self, Package, sources};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// Crates by ring; a crate may depend on its own ring and the rings inside it.
 const RINGS: &[(u8, &[&str])] = &[
-    (1, &["dice", "denc", "levels", "crush", "types", "command", "messages", "objstore", "ec"]),
+    (1, &["rng", "denc", "levels", "crush", "types", "command", "messages", "objstore", "ec"]),
     (1, &["fs-types"]),
     (2, &["mds-store", "mds-core"]),
     (
@@ -58,8 +58,20 @@ const RINGS: &[(u8, &[&str])] = &[
     (
         3,
         &[
-            "net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "tls",
-            "hostnet", "web", "heap",
+            "net",
+            "disk",
+            "runtime",
+            "monc",
+            "raft-group",
+            "rados",
+            "rbd",
+            "mgr",
+            "libvirt",
+            "http",
+            "tls",
+            "hostnet",
+            "web",
+            "heap",
         ],
     ),
     (
@@ -124,8 +136,11 @@ const BANNED: &[(&str, &str)] = &[
 ///
 /// The monitor's services and their commands get what they may read or change, not everything
 /// (`mon-core/src/run.rs`).
-const WHOLE: &[(&str, &str, &[&str])] =
-    &[("crates/mon/mon-core/src/", "MonCore", &["lib.rs", "core.rs", "machine.rs", "testing.rs", "office/"])];
+const WHOLE: &[(&str, &str, &[&str])] = &[(
+    "crates/mon/mon-core/src/",
+    "MonCore",
+    &["lib.rs", "core.rs", "machine.rs", "testing.rs", "dispatch/"],
+)];
 
 /// Files over the limit, each with the reason why it may stay so.
 const LONG_FILES: &[(&str, &str)] = &[];
@@ -377,7 +392,7 @@ pub fn problems() -> Vec<String> {
         problems.push(format!("{folder} is not there (xtask/src/check/tidy.rs)"));
     }
     check_options(&root, &mut problems);
-    circles::check(&root, &mut problems);
+    cycles::check(&root, &mut problems);
     check_tests(&root, &mut problems);
     check_unit_tests(&root, &packages, &mut problems);
     check_licences(&mut problems);
@@ -444,7 +459,7 @@ mod tests {
             names_the_whole("crates/mon/mon-core/src/osd/commands/pool.rs", code),
             Some((3, "MonCore"))
         );
-        assert_eq!(names_the_whole("crates/mon/mon-core/src/office/term.rs", code), None);
+        assert_eq!(names_the_whole("crates/mon/mon-core/src/dispatch/term.rs", code), None);
         assert_eq!(names_the_whole("crates/mon/mon-core/src/osd/mod.rs", "//! Not [`MonCore`].\n"), None);
     }
 

@@ -46,9 +46,9 @@ struct Run {
 
 impl Run {
     /// The crowd's answer, and the milliseconds of CPU that the cloud used meanwhile.
-    fn tell(&mut self, order: Value) -> anyhow::Result<(Value, f64)> {
+    fn send(&mut self, command: Value) -> anyhow::Result<(Value, f64)> {
         let before = Usage::of(self.pid)?;
-        let answer = self.crowd.tell(&order)?;
+        let answer = self.crowd.send(&command)?;
         ensure!(answer["failures"] == 0, "{} requests of hosts have failed", answer["failures"]);
         Ok((answer, (Usage::of(self.pid)?.cpu_ms - before.cpu_ms) as f64))
     }
@@ -58,16 +58,16 @@ impl Run {
         let (first, last, mut fill_ms) = (self.projects, servers / SERVERS_PER_PROJECT - 1, 0.0);
         while self.projects < last {
             let projects = STEP.min(last - self.projects);
-            fill_ms += number(&self.tell(json!({"do": "fill", "projects": projects}))?.0["ms"]);
+            fill_ms += number(&self.send(json!({"do": "fill", "projects": projects}))?.0["ms"]);
             self.projects += projects;
             util::progress(&format!("{} servers run", self.projects * SERVERS_PER_PROJECT));
         }
-        let (batch, _) = self.tell(json!({"do": "batch"}))?;
+        let (batch, _) = self.send(json!({"do": "batch"}))?;
         let start = Instant::now();
-        let (singles, cpu_ms) = self.tell(json!({"do": "singles"}))?;
+        let (singles, cpu_ms) = self.send(json!({"do": "singles"}))?;
         let singles_s = start.elapsed().as_secs_f64();
         self.projects += 1;
-        let (pages, _) = self.tell(json!({"do": "pages"}))?;
+        let (pages, _) = self.send(json!({"do": "pages"}))?;
         let (before, start) = (Usage::of(self.pid)?, Instant::now());
         std::thread::sleep(self.idle);
         let after = Usage::of(self.pid)?;
@@ -99,7 +99,7 @@ impl Run {
 
 /// The text for the page, and what does not hold.
 fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(String, Vec<String>)> {
-    let join_s = number(&run.tell(json!({"do": "join", "hosts": hosts}))?.0["ms"]) / 1000.0;
+    let join_s = number(&run.send(json!({"do": "join", "hosts": hosts}))?.0["ms"]) / 1000.0;
     util::progress(&format!("{hosts} hosts have their state"));
     let few = FEW.min(servers / 2 / SERVERS_PER_PROJECT * SERVERS_PER_PROJECT);
     let (before, after) = (run.stage(few)?, run.stage(servers)?);

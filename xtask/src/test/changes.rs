@@ -234,7 +234,7 @@ impl Dependencies {
             folders.insert(package.folder());
             return is_test || package.name != "xtask" && !is_within(path, BASE);
         }
-        if LINTED_ONLY.iter().any(|place| is_within(path, place)) {
+        if LINTED_ONLY.iter().any(|dir| is_within(path, dir)) {
             return true;
         }
         let users = self.users(path);
@@ -335,7 +335,7 @@ mod tests {
 
     #[test]
     fn the_base_and_unknown_paths_touch_everything() {
-        let paths = ["crates/base/denc/src/lib.rs", "crates/base/dice/Cargo.toml", "xtask/src/main.rs"];
+        let paths = ["crates/base/denc/src/lib.rs", "crates/base/rng/Cargo.toml", "xtask/src/main.rs"];
         let unknown = ["Cargo.lock", "new/file", "crates/gone/src/lib.rs", "tests/clients/unnamed.bin"];
         for path in paths.iter().chain(&unknown).chain(&["tests/releases/0.1/xtask.txt"]) {
             assert_eq!(DEPENDENCIES.of(&[path.to_string()]).everything.as_deref(), Some(*path));

@@ -120,8 +120,13 @@ pub fn run(
                 (false, true) => Ending::Passed,
                 (false, false) => Ending::Failed,
             };
-            let said = std::io::read_to_string(child.stdout.take().context("no pipe")?)?;
-            ended.push((index, ending, *start, Duration::from_secs_f64(said.trim().parse().unwrap_or(0.0))));
+            let output = std::io::read_to_string(child.stdout.take().context("no pipe")?)?;
+            ended.push((
+                index,
+                ending,
+                *start,
+                Duration::from_secs_f64(output.trim().parse().unwrap_or(0.0)),
+            ));
         }
         has_changed = !ended.is_empty();
         for (index, ending, start, cpu) in ended {

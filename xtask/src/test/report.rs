@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// What a reader with little room needs of a failed job's log: each line that says FAILED (or a panic) with
 /// the lines after it, then the end.
-fn telling(path: &Path) -> String {
+fn failure_excerpt(path: &Path) -> String {
     const AFTER: usize = 16;
     const LINES_MAX: usize = 80;
     let bytes = fs::read(path).unwrap_or_default();
@@ -42,7 +42,7 @@ pub fn report(mut outcomes: Vec<Outcome>, wall: Duration) -> anyhow::Result<()> 
     let failed: Vec<&Outcome> = outcomes.iter().filter(|o| o.ending != Ending::Passed).collect();
     for outcome in failed.iter().filter(|o| o.ending != Ending::NotRun) {
         let log = queue::log(&outcome.name);
-        println!("\n-- {}; of {}:\n{}", outcome.name, log.display(), telling(&log));
+        println!("\n-- {}; of {}:\n{}", outcome.name, log.display(), failure_excerpt(&log));
     }
     println!("{sum} (by CPU time: target/test/jobs.txt)");
     let names: Vec<&str> = failed.iter().map(|o| o.name.as_str()).collect();

@@ -222,7 +222,7 @@ pub const SCRIPTS: &[Row] = &[
 ];
 
 /// The stories, with their seconds. Each is a job of the long tier.
-pub const STORIES: &[(&str, u32)] = &[
+pub const SCENARIOS: &[(&str, u32)] = &[
     ("apply", 120),
     ("article", 180),
     ("backends", 80),

@@ -47,6 +47,6 @@ mod tests {
     fn the_examples_of_the_client_crates_run() {
         let all = workspace::packages().unwrap();
         let has = |name| may_have_doctests(workspace::select(&all, name).unwrap()[0]);
-        assert!(has("rados") && has("rbd") && !has("dice"));
+        assert!(has("rados") && has("rbd") && !has("rng"));
     }
 }

@@ -1,7 +1,7 @@
 //! [`Answer`]: the outcome of a command, and the short ways to make one.
 
-use crate::ask::{Ask, Format, JsonEnd};
 use crate::print::{compact, pretty};
+use crate::request::{CommandRequest, Format, JsonEnd};
 use serde_json::Value;
 use types::Errno;
 
@@ -37,14 +37,14 @@ pub fn fail(e: Errno, outs: impl Into<String>) -> Answer {
 }
 
 /// JSON in the wanted form; plain text where none is wanted.
-pub fn render(a: &Ask, v: &Value, plain: impl FnOnce() -> String) -> Answer {
+pub fn render(a: &CommandRequest, v: &Value, plain: impl FnOnce() -> String) -> Answer {
     match a.format() {
         Format::Plain => text(plain()),
         _ => as_json(a, v),
     }
 }
 /// JSON in any case; who asks for plain text gets the indented form.
-pub fn as_json(a: &Ask, v: &Value) -> Answer {
+pub fn as_json(a: &CommandRequest, v: &Value) -> Answer {
     let (json, newline) = match a.format() {
         Format::Json => (compact(v), a.json_end != JsonEnd::Bare),
         _ => (pretty(v), a.json_end == JsonEnd::Newlines),
@@ -56,14 +56,14 @@ fn missing(name: &str) -> (Errno, String) {
     (Errno::EINVAL, format!("bad or missing field '{name}'"))
 }
 /// The argument, or stock's complaint.
-pub fn need(a: &Ask, name: &str) -> Result<String, (Errno, String)> {
+pub fn need(a: &CommandRequest, name: &str) -> Result<String, (Errno, String)> {
     a.str(name).ok_or_else(|| missing(name))
 }
 /// An integer argument, or stock's complaint.
-pub fn need_int(a: &Ask, name: &str) -> Result<i64, (Errno, String)> {
+pub fn need_int(a: &CommandRequest, name: &str) -> Result<i64, (Errno, String)> {
     a.int(name).ok_or_else(|| missing(name))
 }
 /// A float argument, or stock's complaint.
-pub fn need_float(a: &Ask, name: &str) -> Result<f64, (Errno, String)> {
+pub fn need_float(a: &CommandRequest, name: &str) -> Result<f64, (Errno, String)> {
     a.float(name).ok_or_else(|| missing(name))
 }

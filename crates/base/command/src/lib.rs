@@ -3,7 +3,7 @@
 //!
 //! Ring 1. Monitors, the manager's role, OSDs and admin sockets all answer commands of stock's clients; they
 //! share these words.
-//! - [`Ask`]: a command as it arrived, parsed once.
+//! - [`CommandRequest`]: a command as it arrived, parsed once.
 //! - [`Answer`]: output and status text, or an errno with stock's words.
 //! - [`signature`]: a command's words and parameters, in the form of a declaration and as the JSON that
 //!   clients read.
@@ -12,9 +12,9 @@
 //! Not here: which commands there are, who may give them, and the command line (`ceph-cli`).
 
 mod answer;
-mod ask;
 pub mod print;
+mod request;
 pub mod signature;
 
 pub use answer::{Answer, Output, as_json, done, fail, need, need_float, need_int, render, text, text_outs};
-pub use ask::{Ask, Format, JsonEnd};
+pub use request::{CommandRequest, Format, JsonEnd};

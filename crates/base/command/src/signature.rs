@@ -36,7 +36,7 @@ mod tests {
     fn a_declaration_is_words_and_parameters() {
         let one = "config set name=var,type=CephString name=val,type=CephString,n=N";
         assert_eq!((prefix(one), prefix("status"), prefix("a=b")), ("config set", "status", ""));
-        let wanted = r#"["config","set",{"name":"var","type":"CephString"},{"name":"val","type":"CephString","n":"N"}]"#;
-        assert_eq!(json(one).to_string(), wanted);
+        let expected = r#"["config","set",{"name":"var","type":"CephString"},{"name":"val","type":"CephString","n":"N"}]"#;
+        assert_eq!(json(one).to_string(), expected);
     }
 }

@@ -406,12 +406,12 @@ impl CrushMap {
         loc: &Location,
     ) -> Result<(), CrushError> {
         let mut next = self.clone();
-        next.insert_item_here(item, weight, name, loc)?;
+        next.insert_item_at(item, weight, name, loc)?;
         *self = next;
         Ok(())
     }
 
-    fn insert_item_here(
+    fn insert_item_at(
         &mut self,
         item: i32,
         weight: u32,
@@ -447,7 +447,7 @@ impl CrushMap {
                 return Err(CrushError::Loop(name.to_owned()));
             }
             if self.subtree_contains(id, cur) {
-                return Err(CrushError::NoPlace);
+                return Err(CrushError::NoLocation);
             }
             let mut items: Vec<_> = b.items_with_weights().collect();
             items.push((cur, 0));
@@ -460,7 +460,7 @@ impl CrushMap {
             .filter(|h| self.bucket(*h).is_some_and(|b| b.items.contains(&item)))
             .collect();
         if holders.is_empty() {
-            return Err(CrushError::NoPlace);
+            return Err(CrushError::NoLocation);
         }
         for h in holders {
             self.set_weight_in(h, item, weight, item >= 0);
@@ -498,7 +498,7 @@ impl CrushMap {
         let weight = if self.is_linked(item) { self.item_weight(item).unwrap_or(weight) } else { weight };
         let mut next = self.clone();
         next.unlink_everywhere(item);
-        next.insert_item_here(item, weight, name, loc)?;
+        next.insert_item_at(item, weight, name, loc)?;
         *self = next;
         Ok(true)
     }
@@ -527,7 +527,7 @@ impl CrushMap {
         }
         let mut next = self.clone();
         next.unlink_everywhere(item);
-        next.insert_item_here(item, weight, name, loc)?;
+        next.insert_item_at(item, weight, name, loc)?;
         *self = next;
         Ok(true)
     }
@@ -538,7 +538,7 @@ impl CrushMap {
         let name = self.item_name(id).ok_or(CrushError::NoSuchItem(id))?.to_owned();
         let mut next = self.clone();
         next.unlink_everywhere(id);
-        next.insert_item_here(id, weight, &name, loc)?;
+        next.insert_item_at(id, weight, &name, loc)?;
         *self = next;
         Ok(())
     }

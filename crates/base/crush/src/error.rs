@@ -25,7 +25,7 @@ pub enum CrushError {
     WrongType(String),
     /// The location puts the item nowhere (EINVAL).
     #[error("location does not name a place for the item")]
-    NoPlace,
+    NoLocation,
     /// The item would become its own ancestor (ELOOP).
     #[error("item '{0}' would contain itself")]
     Loop(String),

@@ -267,9 +267,9 @@ impl<'a> Ctx<'a> {
             };
             ftotal += 1;
             flocal += 1;
-            let again_here = collide && flocal <= self.local_tries
+            let retry_bucket = collide && flocal <= self.local_tries
                 || fallback > 0 && flocal <= (inside.items.len() as u32).saturating_add(fallback);
-            if again_here {
+            if retry_bucket {
                 start = inside;
             } else if ftotal < c.tries {
                 start = bucket;
@@ -503,7 +503,7 @@ impl<'a> Ctx<'a> {
         for from in w {
             let Some(bucket) = self.map.bucket(*from) else { continue };
             let base = out.len();
-            let room = result_max - base;
+            let remaining = result_max - base;
             let recurse_tries = match (leaf_tries, firstn) {
                 (0, true) if self.map.tunables.chooseleaf_descend_once != 0 => 1,
                 (0, true) => tries,
@@ -514,9 +514,9 @@ impl<'a> Ctx<'a> {
             if firstn {
                 let l = leaf.then_some(&mut leaves);
                 let first_rep = 0;
-                self.firstn(bucket, c, &mut out, base, room, l, first_rep);
+                self.firstn(bucket, c, &mut out, base, remaining, l, first_rep);
             } else {
-                let n = room.min(numrep as usize);
+                let n = remaining.min(numrep as usize);
                 let range = base..base + n;
                 out.resize(range.end, ITEM_UNDEF);
                 leaves.resize(range.end, ITEM_UNDEF);

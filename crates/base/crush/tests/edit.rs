@@ -48,7 +48,7 @@ fn refused_edits_leave_the_map_alone() {
     assert!(matches!(m.set_device_class(0, "ssd"), Err(CrushError::ClassBound { .. })));
     assert!(matches!(m.remove_item(m.item_id("h0").unwrap()), Err(CrushError::NotEmpty(_))));
     assert!(matches!(m.insert_item(7, 1, "osd.1", &loc("h0")), Err(CrushError::NameInUse(_))));
-    assert!(matches!(m.insert_item(7, 1, "osd.7", &Location::new()), Err(CrushError::NoPlace)));
+    assert!(matches!(m.insert_item(7, 1, "osd.7", &Location::new()), Err(CrushError::NoLocation)));
     assert!(matches!(m.add_bucket("x y", "host"), Err(CrushError::BadName(_))));
     let root = m.item_id("default").unwrap();
     assert!(m.move_bucket(root, &[("host".to_owned(), "h0".to_owned())].into()).is_err());
@@ -70,12 +70,12 @@ fn truncated_and_spoiled_maps_do_not_panic() {
     for n in 0..bytes.len() {
         crush::fuzz::fuzz_crush_map(&bytes[..n]);
     }
-    let mut dice = dice::Dice::new(5);
+    let mut rng = rng::Rng::new(5);
     for _ in 0..800 {
         let mut bad = bytes.to_vec();
-        for _ in 0..=dice.below(3) {
-            let at = dice.index(bad.len());
-            bad[at] = dice.roll() as u8;
+        for _ in 0..=rng.below(3) {
+            let at = rng.index(bad.len());
+            bad[at] = rng.next_u64() as u8;
         }
         crush::fuzz::fuzz_crush_map(&bad);
     }

@@ -10,8 +10,8 @@
 
 use bytes::Bytes;
 use denc::Features;
-use dice::Dice;
 use messages::{Message, MsgHeader, kinds, registry};
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -55,10 +55,10 @@ fn samples() -> Vec<(PathBuf, Message)> {
 
 #[test]
 fn every_captured_message_encodes_to_itself() {
-    let mut seen: BTreeMap<u16, [u32; 3]> = BTreeMap::new();
+    let mut counts: BTreeMap<u16, [u32; 3]> = BTreeMap::new();
     let mut bad = 0;
     for (path, msg) in samples() {
-        let count = seen.entry(msg.header.kind).or_default();
+        let count = counts.entry(msg.header.kind).or_default();
         match registry::recode(&msg, STOCK) {
             None => count[1] += 1,
             Some(Ok(new)) if (&new.front, &new.middle, &new.data) == (&msg.front, &msg.middle, &msg.data) => {
@@ -87,11 +87,11 @@ fn every_captured_message_encodes_to_itself() {
             }
         }
     }
-    for (kind, [ok, unknown, bad]) in &seen {
+    for (kind, [ok, unknown, bad]) in &counts {
         println!("{kind:#x} {}: {ok} ok, {unknown} not known, {bad} bad", kinds::name(*kind));
     }
     assert_eq!(bad, 0);
-    assert!(seen.len() >= 40, "only {} types of message", seen.len());
+    assert!(counts.len() >= 40, "only {} types of message", counts.len());
 }
 
 /// Requests in the form of release 19, with a span of OpenTelemetry in the middle, made by the crate `rados`
@@ -137,15 +137,15 @@ fn what_we_build_ourselves_is_what_stock_builds() {
 
 #[test]
 fn monitor_maps_inside_messages_encode_to_themselves() {
-    let mut seen = 0;
+    let mut count = 0;
     for (_, msg) in samples().iter().filter(|(_, m)| m.header.kind == kinds::MON_MAP) {
         let got: messages::MMonMap = msg.decode().unwrap();
         let map = got.decode_map().unwrap();
         assert_eq!(map.ranks.len(), map.mons.len());
         assert_eq!(messages::MMonMap::new(&map, STOCK), got);
-        seen += 1;
+        count += 1;
     }
-    assert!(seen > 0);
+    assert!(count > 0);
 }
 
 #[test]
@@ -160,21 +160,21 @@ fn a_message_cut_anywhere_is_an_error_or_decodes_without_panic() {
 
 #[test]
 fn garbage_never_panics() {
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     for _ in 0..30_000 {
-        let len = dice.index(300);
+        let len = rng.index(300);
         let bytes: Vec<u8> =
-            (0..len).map(|_| if dice.one_in(3) { dice.roll() as u8 } else { dice.below(3) as u8 }).collect();
+            (0..len).map(|_| if rng.one_in(3) { rng.next_u64() as u8 } else { rng.below(3) as u8 }).collect();
         messages::fuzz::fuzz_message(&bytes);
     }
     let golden = samples();
     for _ in 0..20_000 {
-        let (_, msg) = dice.pick(&golden);
+        let (_, msg) = rng.pick(&golden);
         let mut front = msg.front.to_vec();
-        for _ in 0..1 + dice.below(4) {
+        for _ in 0..1 + rng.below(4) {
             if !front.is_empty() {
-                let at = dice.index(front.len());
-                front[at] = dice.roll() as u8;
+                let at = rng.index(front.len());
+                front[at] = rng.next_u64() as u8;
             }
         }
         messages::fuzz::fuzz_decoded(&Message { front: front.into(), ..msg.clone() });

@@ -14,7 +14,7 @@ pub fn bytes_of(texts: &BTreeMap<String, String>) -> usize {
 }
 
 /// True when a daemon says more of itself than anyone needs to know.
-pub fn says_too_much(texts: &BTreeMap<String, String>) -> bool {
+pub fn exceeds_metadata_limits(texts: &BTreeMap<String, String>) -> bool {
     bytes_of(texts) > SELF_MAX
 }
 

@@ -143,12 +143,12 @@ mod tests {
 
     #[test]
     fn behaves_as_a_plain_set() {
-        let mut dice = dice::Dice::new(1);
+        let mut rng = rng::Rng::new(1);
         let mut set = IntervalSet::new();
         let mut model = std::collections::BTreeSet::new();
         for _ in 0..4000 {
-            let (start, len) = (dice.below(64), dice.below(9));
-            if dice.one_in(2) {
+            let (start, len) = (rng.below(64), rng.below(9));
+            if rng.one_in(2) {
                 set.insert_range(start, len);
                 model.extend(start..start + len);
             } else {

@@ -139,13 +139,11 @@ fn parse_value(opt: &Opt, value: &str) -> Result<String, String> {
             number if number.parse::<i64>().is_ok() => Ok("true".into()),
             _ => Err(format!("error parsing value: Expected option value to be integer, got '{value}'")),
         },
-        "float" => value
-            .trim()
-            .parse::<f64>()
-            .ok()
-            .filter(|v| v.is_finite())
-            .map(|v| format!("{v:.6}"))
-            .ok_or_else(|| format!("error parsing value: Expected option value to be float, got '{value}'")),
+        "float" => {
+            value.trim().parse::<f64>().ok().filter(|v| v.is_finite()).map(|v| format!("{v:.6}")).ok_or_else(
+                || format!("error parsing value: Expected option value to be float, got '{value}'"),
+            )
+        }
         "uint" | "size" => parse_si(value, opt.kind == "size").map(|v| v.to_string()),
         "int" => match value.trim().parse::<i64>() {
             Ok(v) => Ok(v.to_string()),

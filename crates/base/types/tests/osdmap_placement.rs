@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use denc::Features;
-use dice::Dice;
+use rng::Rng;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use types::osdmap::NewMap;
@@ -91,7 +91,7 @@ fn stored_maps_place_as_osdmaptool_does() {
 }
 
 fn random_map(seed: u64) -> OsdMap {
-    let mut d = Dice::new(seed);
+    let mut d = Rng::new(seed);
     let n = 6 + d.below(20) as i32;
     let mut map = NewMap::new(types::Fsid([7; 16]), Utime::from_secs(1_700_000_000)).build();
     let mut crush = (*map.crush).clone();
@@ -135,7 +135,7 @@ fn random_map(seed: u64) -> OsdMap {
         };
         inc.new_pools.insert(PoolId(id), pool);
         inc.new_pool_names.insert(PoolId(id), format!("p{id}"));
-        let some = |d: &mut Dice| OsdId(d.below(n as u64) as i32);
+        let some = |d: &mut Rng| OsdId(d.below(n as u64) as i32);
         for seed in 0..pg_num.min(6) {
             let pg = PgId::new(id, seed);
             match d.below(5) {
@@ -151,7 +151,7 @@ fn random_map(seed: u64) -> OsdMap {
         }
     }
     inc.new_pool_max = Some(3);
-    map = map.seal_incremental(&mut inc, STOCK).unwrap();
+    map = map.set_full_crc(&mut inc, STOCK).unwrap();
     map
 }
 
@@ -203,7 +203,7 @@ fn truncated_and_spoiled_maps_are_errors_not_panics() {
             assert!(denc::from_bytes::<OsdMap>(&cut).is_err());
             assert!(denc::from_bytes::<OsdMapIncremental>(&cut).is_err());
         }
-        let mut d = Dice::new(3);
+        let mut d = Rng::new(3);
         for _ in 0..2_000 {
             let mut bad = data.clone();
             for _ in 0..=d.below(3) {

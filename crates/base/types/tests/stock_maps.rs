@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use denc::{Decode, Encode, Features};
-use dice::Dice;
+use rng::Rng;
 use std::fmt::Debug;
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ fn check<T: Decode + Encode + PartialEq + Debug>(name: &str) {
 /// `newest` tells a sample whose inner structs have the versions that we write from one that has older ones
 /// inside: that one must keep its value, not its bytes.
 fn check_newest<T: Decode + Encode + PartialEq + Debug>(name: &str, newest: fn(&T) -> bool) {
-    let mut seen = 0;
+    let mut count = 0;
     for root in roots() {
         let Ok(dir) = std::fs::read_dir(root.join(name)) else { continue };
         for entry in dir {
@@ -48,22 +48,22 @@ fn check_newest<T: Decode + Encode + PartialEq + Debug>(name: &str, newest: fn(&
                 }
             }
             garbage::<T>(&bytes);
-            seen += 1;
+            count += 1;
         }
     }
     // All samples of this one are large: they stay in the corpus.
-    assert!(seen > 0 || name == "MgrMap::StandbyInfo", "no sample of {name}");
-    println!("{name}: {seen}");
+    assert!(count > 0 || name == "MgrMap::StandbyInfo", "no sample of {name}");
+    println!("{name}: {count}");
 }
 
 /// Changed bytes must not panic, and what decodes must encode to something stable.
 fn garbage<T: Decode + Encode>(bytes: &Bytes) {
-    let mut dice = Dice::new(bytes.len() as u64);
+    let mut rng = Rng::new(bytes.len() as u64);
     for _ in 0..200 {
         let mut b = bytes.to_vec();
-        for _ in 0..1 + dice.below(4) {
-            let at = dice.index(b.len());
-            b[at] = if dice.one_in(2) { dice.roll() as u8 } else { 0xff };
+        for _ in 0..1 + rng.below(4) {
+            let at = rng.index(b.len());
+            b[at] = if rng.one_in(2) { rng.next_u64() as u8 } else { 0xff };
         }
         if let Ok(value) = denc::from_bytes::<T>(&b.into()) {
             let once = denc::to_bytes(&value, STOCK);

@@ -2,7 +2,7 @@
 //!
 //! First the result is there, then the callbacks run, then "and its callbacks" are done.
 
-use crate::border::{Arg, Handle};
+use crate::ffi::{Arg, Handle};
 use crate::finisher::Finisher;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -62,7 +62,7 @@ impl Completion {
     }
 
     /// Gives the result, runs the callbacks on this thread, and does `then`.
-    pub fn finish_here(self: &Arc<Completion>, result: i64, then: impl FnOnce()) {
+    pub fn finish_inline(self: &Arc<Completion>, result: i64, then: impl FnOnce()) {
         let callbacks = self.change(|s| {
             s.result = Some((result, 0));
             std::mem::take(&mut s.callbacks)

@@ -78,15 +78,15 @@ mod tests {
 
     #[test]
     fn callbacks_run_in_order_and_may_use_the_finisher() {
-        let (finisher, said) = (Arc::new(Finisher::new("test")), Arc::new(Mutex::new(Vec::new())));
+        let (finisher, calls) = (Arc::new(Finisher::new("test")), Arc::new(Mutex::new(Vec::new())));
         for i in 0..3 {
-            let (inner, said) = (finisher.clone(), said.clone());
+            let (inner, calls) = (finisher.clone(), calls.clone());
             finisher.run(move || {
                 inner.flush();
-                said.lock().unwrap().push(i);
+                calls.lock().unwrap().push(i);
             });
         }
         finisher.flush();
-        assert_eq!(*said.lock().unwrap(), [0, 1, 2]);
+        assert_eq!(*calls.lock().unwrap(), [0, 1, 2]);
     }
 }

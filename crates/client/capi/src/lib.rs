@@ -5,7 +5,7 @@
 //! `librados.h` and `librbd.h` (16.2); each function does what is said there. So they have no description of
 //! their own, only remarks where something is not evident.
 //!
-//! - `border` turns pointers into Rust's types and results into numbers. All `unsafe` code is there.
+//! - `ffi` turns pointers into Rust's types and results into numbers. All `unsafe` code is there.
 //! - `completion` has what asynchronous calls share, and `finisher` the threads that call programs back.
 //! - `rados` and `rbd` have the functions, a file for each topic of the headers.
 //!
@@ -15,8 +15,8 @@
 // The functions have the arguments that they have.
 #![allow(clippy::too_many_arguments)]
 
-mod border;
 mod completion;
+mod ffi;
 mod finisher;
 mod rados;
 mod rbd;

@@ -127,7 +127,7 @@ mod tests {
     use crate::fuzz::fuzz_header;
 
     /// Bytes that repeat from run to run.
-    fn dice() -> impl FnMut(&mut [u8]) {
+    fn test_random() -> impl FnMut(&mut [u8]) {
         let mut state = 7u64;
         move |to: &mut [u8]| {
             to.fill_with(|| {
@@ -149,7 +149,7 @@ mod tests {
         ] {
             let new = New { version, key_size, align: 4 << 20 };
             let work = Work { cost, digest_rounds: 1000 };
-            let (disk, made) = new.make(work, b"pass", &mut dice()).unwrap();
+            let (disk, made) = new.make(work, b"pass", &mut test_random()).unwrap();
             let header = Header::decode(&disk).unwrap();
             assert_eq!((header.version, header.slots.len()), (version, 1));
             assert_eq!(header.data_offset, if version == Version::One { 4 << 20 } else { 16 << 20 });
@@ -186,7 +186,7 @@ mod tests {
         let golden = include_bytes!("../tests/golden/luks2");
         let new = New { version: Version::Two, key_size: 64, align: 4 << 20 };
         let parts = parts(golden);
-        let made = v2::encode(&new, &parts, &mut dice());
+        let made = v2::encode(&new, &parts, &mut test_random());
         let json = v2::FIELDS..v2::LENGTH as usize;
         assert_eq!(v1::text(&made[json.clone()]), v1::text(&golden[json]));
         // Without the number of changes, the salt and the checksum that comes of them.
@@ -198,12 +198,12 @@ mod tests {
     #[test]
     fn the_second_header_helps_when_the_first_is_damaged_or_older() {
         let whole = include_bytes!("../tests/golden/luks2");
-        let wanted = Header::decode(whole);
-        assert!(wanted.is_ok());
+        let expected = Header::decode(whole);
+        assert!(expected.is_ok());
         for at in [0, 300, 5000] {
             let mut disk = whole.to_vec();
             disk[at] ^= 1;
-            assert_eq!(Header::decode(&disk), wanted, "byte {at}");
+            assert_eq!(Header::decode(&disk), expected, "byte {at}");
             disk[at + v2::LENGTH as usize] ^= 1;
             assert!(Header::decode(&disk).is_err());
         }

@@ -11,7 +11,7 @@ use aes::cipher::{BlockDecrypt, BlockEncrypt, BlockSizeUser, KeyInit, consts::U1
 use aes::{Aes128, Aes256};
 
 /// What places are counted in.
-const PLACE: u64 = 512;
+const IV_UNIT_BYTES: u64 = 512;
 
 /// Two ciphers: one for the bytes, one for what makes equal blocks differ.
 struct Xts<C> {
@@ -95,7 +95,9 @@ impl Sectors {
     fn numbered<'a>(&self, start: u64, bytes: &'a mut [u8]) -> impl Iterator<Item = (u64, &'a mut [u8])> {
         let size = self.size as u64;
         assert!(start.is_multiple_of(size) && bytes.len().is_multiple_of(self.size));
-        (start / PLACE..).step_by((size / PLACE) as usize).zip(bytes.chunks_exact_mut(self.size))
+        (start / IV_UNIT_BYTES..)
+            .step_by((size / IV_UNIT_BYTES) as usize)
+            .zip(bytes.chunks_exact_mut(self.size))
     }
 
     /// Encrypts whole sectors; the first one begins at this byte of the data.

@@ -50,11 +50,11 @@ mod tests {
     #[test]
     fn all_pieces_are_needed() {
         let key: Vec<u8> = (0..64).collect();
-        let mut dice = 1u32;
+        let mut state = 1u32;
         let mut random = |to: &mut [u8]| {
             to.fill_with(|| {
-                dice = dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-                (dice >> 24) as u8
+                state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+                (state >> 24) as u8
             });
         };
         for hash in [Hash::Sha1, Hash::Sha256, Hash::Sha512] {

@@ -50,7 +50,7 @@ impl Dispatcher for Client {
 
 impl Client {
     /// Sends one request and waits for its answer.
-    async fn ask(&self, osd: &Connection, pool: PoolId, tid: u64, r: &Request) -> Option<MOsdOpReply> {
+    async fn send(&self, osd: &Connection, pool: PoolId, tid: u64, r: &Request) -> Option<MOsdOpReply> {
         let by = if r.key.is_empty() { &r.object } else { &r.key };
         let locator = ObjectLocator { pool, key: r.key.clone(), nspace: r.nspace.clone(), hash: -1 };
         let pgid = SpgId::replicated(PgId::new(pool.0, 0));
@@ -101,17 +101,17 @@ fn main() {
         messenger.connect(EntityType::OSD, &addr(osd))
     });
     let mut tid = 0;
-    let mut ask = |r: &Request| {
+    let mut send = |r: &Request| {
         tid += 1;
-        local.block_on(&rt, client.ask(&osd, pool, tid, r))
+        local.block_on(&rt, client.send(&osd, pool, tid, r))
     };
     let text = table(pool, |row, state, cell| {
         for r in &cell.setup {
-            let done = ask(r).map(|m| m.result);
+            let done = send(r).map(|m| m.result);
             assert_eq!(done, Some(0), "{} {state:?}: the object is not made", row.name);
         }
-        let Some(m) = ask(&cell.request) else { return "none".to_owned() };
-        let Some(probe) = ask(&cell.probe) else { return format!("{}/none", m.result) };
+        let Some(m) = send(&cell.request) else { return "none".to_owned() };
+        let Some(probe) = send(&cell.probe) else { return format!("{}/none", m.result) };
         let out = probe.ops.first().map(|o| o.op.data.clone()).unwrap_or_default();
         shown(m.result, probe.result, &out)
     });

@@ -221,13 +221,13 @@ impl Dispatcher for State {
         }
         if msg.header.kind == MPing::KIND {
             // Its answer has no number.
-            let asked = self
+            let pending = self
                 .waiting
                 .borrow()
                 .iter()
                 .find(|(_, w)| matches!(w.request, Request::Ping))
                 .map(|(tid, _)| *tid);
-            if let (Some(tid), Ok(outs)) = (asked, denc::from_bytes::<String>(&msg.front)) {
+            if let (Some(tid), Ok(outs)) = (pending, denc::from_bytes::<String>(&msg.front)) {
                 self.answer(tid, Answer { code: 0, outs, outbl: Bytes::new() });
             }
             return;
@@ -356,7 +356,7 @@ impl Commander {
     }
 
     /// Asks over the session with the monitor, or the next one, and waits for as long as it takes.
-    pub async fn ask(&self, request: Request) -> Answer {
+    pub async fn send(&self, request: Request) -> Answer {
         self.enqueue(request, None).1.await.expect("what was not answered is still waiting")
     }
 
@@ -367,7 +367,7 @@ impl Commander {
 
     /// Asks a daemon over a session of its own. `None` when that broke before the answer, or there is no
     /// ticket for it.
-    pub async fn ask_daemon(&self, kind: EntityType, addrs: &AddrVec, request: Request) -> Option<Answer> {
+    pub async fn call_daemon(&self, kind: EntityType, addrs: &AddrVec, request: Request) -> Option<Answer> {
         let conn = self.messenger.connect(kind, addrs);
         let answer = self.enqueue(request, Some(conn.clone())).1.await.ok();
         conn.mark_down();

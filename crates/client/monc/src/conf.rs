@@ -133,7 +133,7 @@ pub fn parse_mon_host(text: &str) -> Result<Vec<AddrVec>, ConfError> {
 fn contacts(text: &str, resolver: Resolver<'_>) -> Result<Vec<AddrVec>, ConfError> {
     let each = |part: Part| -> Vec<AddrVec> {
         match part {
-            Part::Said(mut addrs) => {
+            Part::Explicit(mut addrs) => {
                 // A connection uses one address of a vector.
                 addrs.sort_by_key(ip_of);
                 addrs.chunk_by(|a, b| ip_of(a) == ip_of(b)).map(|at_ip| AddrVec(at_ip.to_vec())).collect()
@@ -151,7 +151,7 @@ fn ip_of(addr: &EntityAddr) -> Option<IpAddr> {
 /// The monitors that `mon_host` names, for a new monitor map. A name stands for its first address.
 pub fn new_monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
     let one = |part: Part| match part {
-        Part::Said(addrs) => AddrVec(addrs),
+        Part::Explicit(addrs) => AddrVec(addrs),
         Part::Any(mut addrs) => {
             // A port takes one protocol.
             addrs.dedup_by_key(|a| a.sock.map(|s| s.port()));
@@ -165,7 +165,7 @@ pub fn new_monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
 /// A monitor's addresses.
 enum Part {
     /// With their protocols.
-    Said(Vec<EntityAddr>),
+    Explicit(Vec<EntityAddr>),
     /// All that a bare address can mean.
     Any(Vec<EntityAddr>),
 }
@@ -178,7 +178,7 @@ fn parts(text: &str, resolver: Resolver<'_>) -> Result<Vec<Part>, ConfError> {
         let addrs: Result<Vec<_>, _> = list.map_or(vec![part], split_list).into_iter().map(parse).collect();
         let has_protocols = list.is_some_and(|list| list.contains("v1:") || list.contains("v2:"));
         let addrs = addrs?.concat();
-        mons.push(if has_protocols { Part::Said(addrs) } else { Part::Any(addrs) });
+        mons.push(if has_protocols { Part::Explicit(addrs) } else { Part::Any(addrs) });
     }
     if mons.is_empty() { Err(ConfError::NoMonHost) } else { Ok(mons) }
 }

@@ -9,10 +9,10 @@ pub mod conf;
 mod link;
 mod maps;
 mod service;
-mod teller;
+mod tell;
 
 pub use commander::{Answer, Commander, CommanderError, Login, Request};
 pub use link::{LinkEvent, Modes, MonLink};
 pub use maps::Maps;
 pub use service::Service;
-pub use teller::{Teller, failed};
+pub use tell::{TellClient, failed};

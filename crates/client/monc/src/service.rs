@@ -1,6 +1,6 @@
 //! [`Service`]: a program that is a daemon of a service, such as `rbd-mirror`. It shows in `ceph status`.
 
-use crate::Teller;
+use crate::TellClient;
 use messages::{MMgrClose, MMgrOpen, MMgrReport, Message, Payload};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,7 +50,7 @@ impl Service {
     }
 }
 
-impl Teller {
+impl TellClient {
     /// Reports to the active manager until its session ends. True if that was because the daemon `leaves`.
     pub async fn report(&self, service: impl Fn() -> Service, leaves: &Notify) -> bool {
         let Some(active) = self.active_manager(None).await else { return false };

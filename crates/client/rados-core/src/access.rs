@@ -18,7 +18,7 @@ use types::{Epoch, Errno, Utime};
 /// See the module's documentation.
 pub trait Rados: Clone {
     /// Sends a request on an object for as long as it takes.
-    fn ask(&self, ask: Ask) -> impl Future<Output = Answer>;
+    fn ask(&self, request: Ask) -> impl Future<Output = Answer>;
     /// Sends a request to the monitors for as long as it takes.
     fn ask_mon(&self, msg: Message) -> impl Future<Output = Message>;
     /// How long the functions of [`crate::monitors`] wait; `None` for ever.
@@ -51,9 +51,9 @@ pub trait Host: Rados + 'static {
     fn spawn(&self, task: impl Future<Output = ()> + 'static);
     /// Sends a request on an object; `then` gets the answer on this thread. Where it can, a host saves the
     /// task that waits.
-    fn ask_then(&self, ask: Ask, then: impl FnOnce(Answer) + 'static) {
+    fn ask_then(&self, request: Ask, then: impl FnOnce(Answer) + 'static) {
         let rados = self.clone();
-        self.spawn(async move { then(rados.ask(ask).await) });
+        self.spawn(async move { then(rados.ask(request).await) });
     }
     /// An option's value in the client's configuration; stock's default where there is none.
     fn option(&self, name: &str) -> String {

@@ -9,18 +9,18 @@
 
 use crate::counts::Counts;
 use crate::event::{Answer, Ask, AskId, Effect, Event, SessionId};
-use crate::places::{Places, Step};
-use crate::request::{For, Request, Sent};
+use crate::placements::{Placements, Step};
+use crate::request::{Origin, Request, Sent};
 use crate::sessions::Sessions;
 use crate::watches::Watches;
 use denc::{DencError, Features};
-use dice::Dice;
 use messages::mon::SubItem;
 use messages::osd::backoff_op;
 use messages::{
     MMonGetVersion, MMonGetVersionReply, MMonSubscribe, MOsdBackoff, MOsdMap, MOsdOpReply, MWatchNotify,
     Message, OsdFlags, Payload,
 };
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,21 +37,21 @@ const SUBSCRIBE_AGAIN: Duration = Duration::from_secs(1);
 const REDIRECTIONS_MAX: u32 = 8;
 
 /// A request to the monitors.
-pub(crate) enum MonAsk {
+pub(crate) enum MonRequest {
     /// Somebody's.
-    Asker(AskId, Message),
+    Caller(AskId, Message),
     /// Ours, for the newest epoch: the pool of this request is unknown.
     Newest(u64),
     /// Ours, for the newest epoch: somebody waits for its map.
     Map(AskId),
 }
 
-impl MonAsk {
+impl MonRequest {
     /// Somebody's request.
     pub fn message(&self) -> Option<&Message> {
         match self {
-            MonAsk::Asker(_, msg) => Some(msg),
-            MonAsk::Newest(_) | MonAsk::Map(_) => None,
+            MonRequest::Caller(_, msg) => Some(msg),
+            MonRequest::Newest(_) | MonRequest::Map(_) => None,
         }
     }
 }
@@ -59,14 +59,14 @@ impl MonAsk {
 /// See the module's documentation.
 pub struct Client {
     pub(crate) now: Utime,
-    dice: Dice,
-    pub(crate) places: Places,
+    rng: Rng,
+    pub(crate) placements: Placements,
     /// OSDs that are near, as the shell knows.
     near: BTreeSet<OsdId>,
     /// By their number on the wire.
     pub(crate) requests: BTreeMap<u64, Box<Request>>,
     pub(crate) sessions: Sessions,
-    pub(crate) mon_asks: BTreeMap<u64, MonAsk>,
+    pub(crate) mon_requests: BTreeMap<u64, MonRequest>,
     /// Epochs that are waited for.
     awaited: Vec<(AskId, Epoch)>,
     /// Why the cluster's newest map cannot be followed. Meanwhile requests fail.
@@ -83,16 +83,16 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that knows nothing yet. `dice` choose among copies that may answer.
-    pub fn new(dice: Dice) -> Client {
+    /// A client that knows nothing yet. `rng` choose among copies that may answer.
+    pub fn new(rng: Rng) -> Client {
         Client {
             now: Utime::ZERO,
-            dice,
-            places: Places::default(),
+            rng,
+            placements: Placements::default(),
             near: BTreeSet::new(),
             requests: BTreeMap::new(),
             sessions: Sessions::default(),
-            mon_asks: BTreeMap::new(),
+            mon_requests: BTreeMap::new(),
             awaited: Vec::new(),
             refusal: None,
             mon_open: false,
@@ -107,7 +107,7 @@ impl Client {
     }
     /// The newest map that came; epoch 0 before the first.
     pub fn map(&self) -> &Arc<OsdMap> {
-        &self.places.map
+        &self.placements.map
     }
     /// The part of the cluster's map that this client cannot follow, if there is one.
     pub fn refusal(&self) -> Option<&str> {
@@ -145,13 +145,13 @@ impl Client {
             }
             Event::Closed(id) => self.session_closed(id),
             Event::Osd(id, msg) => self.osd_message(id, &msg),
-            Event::Ask(id, ask) => {
-                let timeout = ask.timeout.or(self.op_timeout);
-                self.ask(For::Asker(id), Ask { timeout, ..ask });
+            Event::Ask(id, request) => {
+                let timeout = request.timeout.or(self.op_timeout);
+                self.submit(Origin::Caller(id), Ask { timeout, ..request });
             }
-            Event::AskMon(id, msg) => self.ask_mon(MonAsk::Asker(id, msg)),
+            Event::MonRequest(id, msg) => self.send_mon_request(MonRequest::Caller(id, msg)),
             Event::AwaitMap(id, Some(epoch)) => self.await_map(id, epoch),
-            Event::AwaitMap(id, None) => self.ask_mon(MonAsk::Map(id)),
+            Event::AwaitMap(id, None) => self.send_mon_request(MonRequest::Map(id)),
             Event::Watch(id, object, timeout) => self.watch(id, object, timeout),
             Event::Unwatch(id) => self.unwatch(id),
             Event::Notify(id, object, payload, timeout) => self.notify(id, object, payload, timeout),
@@ -177,17 +177,17 @@ impl Client {
 
     fn mon_opened(&mut self) {
         (self.mon_open, self.wants_map, self.subscribed) = (true, true, Utime::ZERO);
-        for (tid, ask) in &self.mon_asks {
-            self.out.push(Effect::Mon(mon_message(*tid, ask)));
+        for (tid, request) in &self.mon_requests {
+            self.out.push(Effect::Mon(mon_message(*tid, request)));
         }
     }
 
-    fn ask_mon(&mut self, ask: MonAsk) {
+    fn send_mon_request(&mut self, request: MonRequest) {
         let tid = self.tid();
         if self.mon_open {
-            self.out.push(Effect::Mon(mon_message(tid, &ask)));
+            self.out.push(Effect::Mon(mon_message(tid, &request)));
         }
-        self.mon_asks.insert(tid, ask);
+        self.mon_requests.insert(tid, request);
     }
 
     /// Every new map is wanted. The monitor is told again when one seems to be missing.
@@ -209,22 +209,22 @@ impl Client {
             MMonGetVersionReply::KIND => {
                 let m: MMonGetVersionReply = msg.decode()?;
                 let newest = Epoch(u32::try_from(m.version).unwrap_or(u32::MAX));
-                match self.mon_asks.remove(&m.handle) {
-                    Some(MonAsk::Newest(tid)) => {
+                match self.mon_requests.remove(&m.handle) {
+                    Some(MonRequest::Newest(tid)) => {
                         if let Some(r) = self.requests.get_mut(&tid) {
                             r.newest = Some(Some(newest));
                             self.send(tid);
                         }
                     }
-                    Some(MonAsk::Map(id)) => self.await_map(id, newest),
+                    Some(MonRequest::Map(id)) => self.await_map(id, newest),
                     _ => {}
                 }
             }
             _ => {
                 let tid = msg.header.tid;
-                if let Some(MonAsk::Asker(id, _)) = self.mon_asks.get(&tid) {
+                if let Some(MonRequest::Caller(id, _)) = self.mon_requests.get(&tid) {
                     self.out.push(Effect::MonAnswered(*id, msg.clone()));
-                    self.mon_asks.remove(&tid);
+                    self.mon_requests.remove(&tid);
                 }
             }
         }
@@ -257,7 +257,7 @@ impl Client {
         // last one.
         let mut moved = BTreeSet::new();
         while self.map().epoch < last {
-            let step = match self.places.follow(m) {
+            let step = match self.placements.follow(m) {
                 Err(e @ DencError::TooNew { .. }) => {
                     self.refuse(Some(e.to_string()));
                     return Ok(());
@@ -279,7 +279,7 @@ impl Client {
                 }
             }
             self.note_new_intervals();
-            self.sessions.forget_backoffs_of_merged_pgs(&self.places.map);
+            self.sessions.forget_backoffs_of_merged_pgs(&self.placements.map);
         }
         if self.map().epoch == before {
             return Ok(());
@@ -311,16 +311,16 @@ impl Client {
     /// Requests that the map places elsewhere than where they went. An OSD also drops those that it cannot
     /// take while the cluster is full or paused, so they are sent again when that is over.
     fn moved(&mut self) -> Vec<u64> {
-        let (places, mut moved) = (&mut self.places, Vec::new());
+        let (placements, mut moved) = (&mut self.placements, Vec::new());
         for (tid, r) in &mut self.requests {
-            let at = places.pool(r.object.locator.pool, r.msg.flags);
-            let is_held = r.is_held(&places.map, at);
+            let at = placements.pool(r.object.locator.pool, r.msg.flags);
+            let is_held = r.is_held(&placements.map, at);
             let Some(sent) = &mut r.sent else { continue };
-            let stays = places.of(&r.object, r.msg.flags).is_some_and(|now| {
-                sent.is_outdated |= sent.place.is_new_interval(&now);
-                let was_primary = sent.place.osds.acting_primary == Some(sent.osd);
-                let resend = places.map.pool(now.pg.pool).map_or(Epoch(0), |p| p.last_force_op_resend);
-                !sent.place.moved(&now, was_primary) && resend <= sent.epoch
+            let stays = placements.of(&r.object, r.msg.flags).is_some_and(|now| {
+                sent.is_outdated |= sent.placement.is_new_interval(&now);
+                let was_primary = sent.placement.osds.acting_primary == Some(sent.osd);
+                let resend = placements.map.pool(now.pg.pool).map_or(Epoch(0), |p| p.last_force_op_resend);
+                !sent.placement.moved(&now, was_primary) && resend <= sent.epoch
             });
             let was_held = std::mem::replace(&mut r.was_held, is_held);
             if !stays || (was_held && !is_held) {
@@ -342,16 +342,17 @@ impl Client {
 
     // ---- requests -----------------------------------------------------------------------------------------
 
-    pub(crate) fn ask(&mut self, for_whom: For, ask: Ask) {
+    pub(crate) fn submit(&mut self, origin: Origin, request: Ask) {
         let tid = self.tid();
-        self.counts.asked(for_whom, ask.flags, &ask.ops);
-        self.requests.insert(tid, Box::new(Request::new(for_whom, ask, self.now)));
+        self.counts.count_request(origin, request.flags, &request.ops);
+        self.requests.insert(tid, Box::new(Request::new(origin, request, self.now)));
         self.send(tid);
     }
 
     fn cancel(&mut self, id: AskId) {
-        self.requests.retain(|_, r| r.for_whom != For::Asker(id));
-        self.mon_asks.retain(|_, a| !matches!(a, MonAsk::Asker(i, _) | MonAsk::Map(i) if *i == id));
+        self.requests.retain(|_, r| r.origin != Origin::Caller(id));
+        self.mon_requests
+            .retain(|_, a| !matches!(a, MonRequest::Caller(i, _) | MonRequest::Map(i) if *i == id));
         self.awaited.retain(|(i, _)| *i != id);
         self.end_notify(id);
     }
@@ -363,35 +364,35 @@ impl Client {
         if self.refusal.is_some() {
             return self.fail(tid, Errno::EOPNOTSUPP);
         }
-        if self.places.map.epoch == Epoch(0) {
+        if self.placements.map.epoch == Epoch(0) {
             return;
         }
-        let at = self.places.pool(r.object.locator.pool, r.msg.flags);
-        let Some(pool) = self.places.map.pool(at) else { return self.pool_unknown(tid) };
+        let at = self.placements.pool(r.object.locator.pool, r.msg.flags);
+        let Some(pool) = self.placements.map.pool(at) else { return self.pool_unknown(tid) };
         if pool.has_flag(flag::EIO) {
             return self.fail(tid, Errno::EIO);
         }
-        if r.is_held(&self.places.map, at) {
+        if r.is_held(&self.placements.map, at) {
             return;
         }
-        let Some(place) = self.places.of(&r.object, r.msg.flags) else { return };
-        if place.shard != ShardId::NO_SHARD {
+        let Some(placement) = self.placements.of(&r.object, r.msg.flags) else { return };
+        if placement.shard != ShardId::NO_SHARD {
             // Only the primary can put an object together.
             r.msg.flags = r.msg.flags.without(OsdFlags::BALANCE_READS | OsdFlags::LOCALIZE_READS);
         }
-        let Some(osd) = whom_to_ask(&place.osds, r.msg.flags, &self.near, &mut self.dice) else {
+        let Some(osd) = choose_target(&placement.osds, r.msg.flags, &self.near, &mut self.rng) else {
             self.wants_map = true;
             return;
         };
-        let Some(addrs) = self.places.map.addrs(osd) else { return };
-        r.msg.pgid = place.spg();
-        r.msg.hash = place.hash;
+        let Some(addrs) = self.placements.map.addrs(osd) else { return };
+        r.msg.pgid = placement.spg();
+        r.msg.hash = placement.hash;
         r.msg.locator.pool = at;
         if self.sessions.is_blocked(osd, &r.msg) {
             return;
         }
         let Some(session) = self.sessions.with(osd, addrs, &mut self.out) else { return };
-        r.msg.epoch = self.places.map.epoch;
+        r.msg.epoch = self.placements.map.epoch;
         r.msg.retry_attempt = r.attempts;
         if r.attempts > 0 {
             r.msg.flags |= OsdFlags::RETRY;
@@ -399,7 +400,7 @@ impl Client {
         }
         r.attempts += 1;
         r.was_held = false;
-        r.sent = Some(Sent { session, osd, place, epoch: r.msg.epoch, at: self.now, is_outdated: false });
+        r.sent = Some(Sent { session, osd, placement, epoch: r.msg.epoch, at: self.now, is_outdated: false });
         self.counts.sent(r);
         self.out.push(Effect::Osd(session, Message::new(&r.msg, FEATURES).with_tid(tid)));
     }
@@ -414,7 +415,7 @@ impl Client {
             Some(None) => {}
             None => {
                 r.newest = Some(None);
-                self.ask_mon(MonAsk::Newest(tid));
+                self.send_mon_request(MonRequest::Newest(tid));
             }
         }
     }
@@ -426,15 +427,15 @@ impl Client {
     }
 
     fn ended(&mut self, r: Box<Request>, answer: Answer) {
-        match r.for_whom {
-            For::Asker(id) => self.out.push(Effect::Answered(id, answer)),
-            For::Watch(id) => {
+        match r.origin {
+            Origin::Caller(id) => self.out.push(Effect::Answered(id, answer)),
+            Origin::Watch(id) => {
                 // An answer to a repeated request may come from the PG's log, and then has connected nothing.
                 let sent = r.sent.map(|s| Sent { is_outdated: s.is_outdated || r.attempts > 1, ..s });
                 self.watch_answered(id, sent, answer);
             }
-            For::Ping(id) => self.ping_answered(id, &answer),
-            For::Notify(id) => self.notify_began(id, r.sent, answer),
+            Origin::Ping(id) => self.ping_answered(id, &answer),
+            Origin::Notify(id) => self.notify_began(id, r.sent, answer),
         }
     }
 
@@ -509,7 +510,7 @@ impl Client {
             // A copy cannot answer now: the primary can.
             r.msg.flags = r.msg.flags.without(elsewhere);
         } else {
-            let primary = r.sent.as_ref().and_then(|s| s.place.osds.acting_primary);
+            let primary = r.sent.as_ref().and_then(|s| s.placement.osds.acting_primary);
             let by_replica = r.sent.as_ref().is_some_and(|s| Some(s.osd) != primary);
             self.counts.answered += 1;
             let answer = Answer { result: m.result, ops: m.ops, user_version: m.user_version, by_replica };
@@ -545,10 +546,10 @@ impl Client {
     }
 }
 
-fn mon_message(tid: u64, ask: &MonAsk) -> Message {
-    match ask {
-        MonAsk::Asker(_, msg) => msg.clone().with_tid(tid),
-        MonAsk::Newest(_) | MonAsk::Map(_) => {
+fn mon_message(tid: u64, request: &MonRequest) -> Message {
+    match request {
+        MonRequest::Caller(_, msg) => msg.clone().with_tid(tid),
+        MonRequest::Newest(_) | MonRequest::Map(_) => {
             let m = MMonGetVersion { handle: tid, what: "osdmap".to_owned() };
             Message::new(&m, FEATURES).with_tid(tid)
         }
@@ -556,11 +557,11 @@ fn mon_message(tid: u64, ask: &MonAsk) -> Message {
 }
 
 /// The primary; for a read that other copies may answer a near one, or any.
-fn whom_to_ask(
+fn choose_target(
     osds: &types::osdmap::UpActing,
     flags: OsdFlags,
     near: &BTreeSet<OsdId>,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> Option<OsdId> {
     let primary = osds.acting_primary?;
     if flags.has(OsdFlags::WRITE) {
@@ -569,7 +570,7 @@ fn whom_to_ask(
     let mut copies = osds.acting.iter().copied().filter(|o| *o != OsdId::NONE);
     if flags.has(OsdFlags::BALANCE_READS) {
         let copies: Vec<OsdId> = copies.collect();
-        return Some(*dice.pick(&copies));
+        return Some(*rng.pick(&copies));
     }
     let wants_near = flags.has(OsdFlags::LOCALIZE_READS);
     Some(copies.find(|o| wants_near && near.contains(o)).unwrap_or(primary))

@@ -1,6 +1,6 @@
 //! [`Counts`]: what a client did.
 
-use crate::request::{For, Request};
+use crate::request::{Origin, Request};
 use messages::{OpCode, OsdFlags, OsdOp};
 use std::collections::BTreeMap;
 
@@ -34,16 +34,16 @@ pub struct Counts {
 }
 
 impl Counts {
-    pub(crate) fn asked(&mut self, for_whom: For, flags: OsdFlags, ops: &[OsdOp]) {
+    pub(crate) fn count_request(&mut self, origin: Origin, flags: OsdFlags, ops: &[OsdOp]) {
         match (flags.has(OsdFlags::READ), flags.has(OsdFlags::WRITE)) {
             (true, true) => self.both += 1,
             (_, true) => self.writes += 1,
             _ => self.reads += 1,
         }
-        match for_whom {
-            For::Watch(_) | For::Notify(_) => self.watched += 1,
-            For::Ping(_) => self.pinged += 1,
-            For::Asker(_) => {}
+        match origin {
+            Origin::Watch(_) | Origin::Notify(_) => self.watched += 1,
+            Origin::Ping(_) => self.pinged += 1,
+            Origin::Caller(_) => {}
         }
         for op in ops {
             *self.ops.entry(op.code).or_default() += 1;

@@ -92,7 +92,7 @@ pub enum Event {
     /// A request on an object; [`Effect::Answered`] follows.
     Ask(AskId, Ask),
     /// A request to the monitors, which is sent again until it is answered: [`Effect::MonAnswered`].
-    AskMon(AskId, Message),
+    MonRequest(AskId, Message),
     /// [`Effect::Answered`] follows when the map of this epoch, or a later one, is there. `None` waits for
     /// the epoch that is the newest one now.
     AwaitMap(AskId, Option<Epoch>),

@@ -3,11 +3,11 @@
 use crate::{Ask, AskId, Client, Effect, Event, Object, Op, SessionId, op};
 use bytes::Bytes;
 use denc::Features;
-use dice::Dice;
 use messages::{
     MMonCommandAck, MMonGetVersionReply, MOsdBackoff, MOsdMap, MOsdOp, MOsdOpReply, MWatchNotify, Message,
     MsgHeader, Payload,
 };
+use rng::Rng;
 use std::sync::Arc;
 use std::time::Duration;
 use types::osdmap::{OsdMap, state};
@@ -44,7 +44,7 @@ fn maps(map: &OsdMap) -> MOsdMap {
 /// A client with a read, a watch and a notify hears messages: for each one a byte for its type, one for its
 /// number, one for who sends it, and its length.
 pub fn fuzz_client(data: &[u8]) {
-    let mut client = Client::new(Dice::new(1));
+    let mut client = Client::new(Rng::new(1));
     let mut now = Utime { sec: 1000, nsec: 0 };
     client.handle(now, Event::MonOpened);
     client.handle(now, Event::Mon(Message::new(&maps(&map()), FEATURES)));
@@ -69,7 +69,7 @@ pub fn fuzz_client(data: &[u8]) {
             if *session == 0 { Event::Mon(msg) } else { Event::Osd(SessionId((*session).into()), msg) };
         for effect in client.handle(now, event) {
             if let Effect::Answered(_, answer) = effect {
-                look(&answer.output(0));
+                decode_all(&answer.output(0));
             }
         }
         now.sec += 1;
@@ -78,7 +78,7 @@ pub fn fuzz_client(data: &[u8]) {
 }
 
 /// Reads an output in every form that one can have.
-fn look(output: &Bytes) {
+fn decode_all(output: &Bytes) {
     let _ = (op::stat(output), op::pairs(output), op::omap_pairs(output), op::omap_keys(output));
     let _ = (op::sparse(output), op::watchers(output), op::clones(output), op::listing(output));
     let _ = (crate::lock::info(output), denc::from_bytes::<crate::pool::Replies>(output));

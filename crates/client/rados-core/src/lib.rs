@@ -22,7 +22,7 @@ pub mod fuzz;
 pub mod lock;
 pub mod monitors;
 pub mod op;
-mod places;
+mod placements;
 pub mod pool;
 mod report;
 mod request;

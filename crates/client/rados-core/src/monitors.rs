@@ -37,7 +37,7 @@ pub(crate) async fn in_time<T>(rados: &impl Rados, request: impl Future<Output =
     .await
 }
 
-async fn ask<Q: Payload, A: Payload>(rados: &impl Rados, request: &Q) -> Result<A, Errno> {
+async fn call<Q: Payload, A: Payload>(rados: &impl Rados, request: &Q) -> Result<A, Errno> {
     let answer = in_time(rados, rados.ask_mon(Message::new(request, FEATURES))).await?;
     answer.decode().map_err(|_| Errno::EIO)
 }
@@ -88,7 +88,7 @@ pub async fn delete_pool(rados: &impl Rados, pool: PoolId) -> Result<(), Errno> 
 }
 
 async fn send_pool_op(rados: &impl Rados, m: MPoolOp) -> Result<Bytes, Errno> {
-    let reply: MPoolOpReply = ask(rados, &MPoolOp { fsid: rados.map().fsid, ..m }).await?;
+    let reply: MPoolOpReply = call(rados, &MPoolOp { fsid: rados.map().fsid, ..m }).await?;
     if reply.reply_code < 0 {
         return Err(Errno::new(-reply.reply_code));
     }
@@ -99,11 +99,11 @@ async fn send_pool_op(rados: &impl Rados, m: MPoolOp) -> Result<Bytes, Errno> {
 /// Room in the cluster, or in one pool.
 pub async fn statfs(rados: &impl Rados, pool: Option<PoolId>) -> Result<MStatfsReply, Errno> {
     let m = MStatfs { paxos: PaxosHeader::default(), fsid: rados.map().fsid, data_pool: pool };
-    ask(rados, &m).await
+    call(rados, &m).await
 }
 
 /// Statistics of pools by their names.
 pub async fn pool_stats(rados: &impl Rados, pools: Vec<String>) -> Result<MGetPoolStatsReply, Errno> {
     let m = MGetPoolStats { paxos: PaxosHeader::default(), fsid: rados.map().fsid, pools };
-    ask(rados, &m).await
+    call(rados, &m).await
 }

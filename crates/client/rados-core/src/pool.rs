@@ -126,14 +126,14 @@ impl<R: Rados> Pool<R> {
     /// The request that an operation on an object is.
     pub fn request(&self, name: impl Into<Bytes>, op: Op) -> Ask {
         let writes = op.flags.has(OsdFlags::WRITE);
-        let mut ask = Ask::new(self.object(name), op.flags | self.flags, op.ops);
-        (ask.mtime, ask.timeout) = (op.mtime, self.timeout);
+        let mut request = Ask::new(self.object(name), op.flags | self.flags, op.ops);
+        (request.mtime, request.timeout) = (op.mtime, self.timeout);
         if writes {
-            ask.snapc.clone_from(&self.snapc);
+            request.snapc.clone_from(&self.snapc);
         } else {
-            ask.snap = self.snap;
+            request.snap = self.snap;
         }
-        ask
+        request
     }
     /// Carries out an operation on an object. EROFS for a write while a snapshot is read.
     pub async fn operate(&self, name: impl Into<Bytes>, op: Op) -> Result<Answer, Errno> {
@@ -246,9 +246,9 @@ impl<R: Rados> Pool<R> {
         let mut object = Object::pg(self.id, cursor.0.hash);
         object.locator.nspace.clone_from(&self.nspace);
         let flags = OsdFlags::READ | OsdFlags::IGNORE_OVERLAY | self.flags;
-        let mut ask = Ask::new(object, flags, vec![op.with_data(e.finish())]);
-        (ask.snap, ask.timeout) = (self.snap, self.timeout);
-        let answer = self.rados.ask(ask).await.checked()?;
+        let mut request = Ask::new(object, flags, vec![op.with_data(e.finish())]);
+        (request.snap, request.timeout) = (self.snap, self.timeout);
+        let answer = self.rados.ask(request).await.checked()?;
         let (next, listed) = op::listing(&answer.output(0))?;
         // One that does not move on would be asked for ever.
         if next < cursor.0 || (next == cursor.0 && listed.is_empty() && !next.max) {

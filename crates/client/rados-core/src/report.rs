@@ -17,7 +17,7 @@ pub struct Target {
     /// As the asker named it.
     pub object: Object,
     /// As it is asked for.
-    pub asked: Object,
+    pub requested: Object,
     /// The cluster is paused or full.
     pub is_held: bool,
     /// Another copy than the primary was asked.
@@ -54,8 +54,8 @@ impl Client {
     }
 
     /// Requests to the monitors without an answer, by their numbers.
-    pub fn asked_monitors(&self) -> impl Iterator<Item = (u64, &Message)> {
-        self.mon_asks.iter().filter_map(|(tid, ask)| Some((*tid, ask.message()?)))
+    pub fn pending_mon_requests(&self) -> impl Iterator<Item = (u64, &Message)> {
+        self.mon_requests.iter().filter_map(|(tid, request)| Some((*tid, request.message()?)))
     }
 
     /// Requests on objects that have waited for so long, as text by their numbers.
@@ -67,15 +67,15 @@ impl Client {
     /// Requests on objects without an answer.
     pub fn pending(&self, now: Utime) -> impl Iterator<Item = Pending> {
         self.requests.iter().map(move |(tid, r)| {
-            let at = self.places.pool(r.object.locator.pool, r.msg.flags);
+            let at = self.placements.pool(r.object.locator.pool, r.msg.flags);
             let sent = r.sent.as_ref();
             let target = Target {
                 pg: self.hash(&r.object),
                 osd: sent.map(|s| s.osd),
                 object: r.object.clone(),
-                asked: Object { locator: r.msg.locator.clone(), name: r.msg.oid.clone() },
+                requested: Object { locator: r.msg.locator.clone(), name: r.msg.oid.clone() },
                 is_held: r.is_held(self.map(), at),
-                by_replica: sent.is_some_and(|s| Some(s.osd) != s.place.osds.acting_primary),
+                by_replica: sent.is_some_and(|s| Some(s.osd) != s.placement.osds.acting_primary),
                 snap: r.msg.snapid,
             };
             Pending {
@@ -95,8 +95,8 @@ impl Client {
     pub fn lingering(&self) -> impl Iterator<Item = (u64, Target, bool)> {
         self.watches.all().map(|(id, object, osd)| {
             let pg = self.hash(object);
-            let (object, asked, snap) = (object.clone(), object.clone(), SnapId::HEAD);
-            let target = Target { pg, osd, object, asked, is_held: false, by_replica: false, snap };
+            let (object, requested, snap) = (object.clone(), object.clone(), SnapId::HEAD);
+            let target = Target { pg, osd, object, requested, is_held: false, by_replica: false, snap };
             (id.0, target, osd.is_some())
         })
     }

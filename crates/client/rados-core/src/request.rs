@@ -1,7 +1,7 @@
 //! [`Request`]: one that has no answer yet.
 
 use crate::event::{Ask, AskId, Object, SessionId};
-use crate::places::Place;
+use crate::placements::Placement;
 use messages::{MOsdOp, OsdFlags};
 use std::fmt;
 use types::osdmap::{OsdMap, flag};
@@ -9,9 +9,9 @@ use types::{Epoch, OsdId, SpgId, Utime, pool};
 
 /// Who gets the answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum For {
+pub(crate) enum Origin {
     /// The asker.
-    Asker(AskId),
+    Caller(AskId),
     /// A watch, which begins or is taken up again.
     Watch(AskId),
     /// A watch that is kept alive.
@@ -25,7 +25,7 @@ pub(crate) enum For {
 pub(crate) struct Sent {
     pub session: SessionId,
     pub osd: OsdId,
-    pub place: Place,
+    pub placement: Placement,
     pub epoch: Epoch,
     pub at: Utime,
     /// The PG has begun another interval since.
@@ -34,7 +34,7 @@ pub(crate) struct Sent {
 
 /// See the module's documentation.
 pub(crate) struct Request {
-    pub for_whom: For,
+    pub origin: Origin,
     /// As the asker named it. (A cache tier or a redirection may lead elsewhere.)
     pub object: Object,
     /// As it is sent. PG, epoch and attempt are set each time.
@@ -53,8 +53,8 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub fn new(for_whom: For, ask: Ask, now: Utime) -> Request {
-        let Ask { object, ops, flags, snap, snapc, mtime, timeout } = ask;
+    pub fn new(origin: Origin, request: Ask, now: Utime) -> Request {
+        let Ask { object, ops, flags, snap, snapc, mtime, timeout } = request;
         let (locator, name) = (object.locator.clone(), object.name.clone());
         let mut msg = MOsdOp::new(SpgId::default(), 0, Epoch(0), locator, name, ops);
         // (A listing names its PG by the hash; on the wire the PG's id does.)
@@ -64,7 +64,7 @@ impl Request {
         msg.snapc = snapc;
         msg.mtime = mtime.unwrap_or(now);
         Request {
-            for_whom,
+            origin,
             object,
             msg,
             sent: None,
@@ -106,7 +106,7 @@ impl Request {
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} for {:?}, sent {} times, ", self.msg, self.for_whom, self.attempts)?;
+        write!(f, "{:?} for {:?}, sent {} times, ", self.msg, self.origin, self.attempts)?;
         match &self.sent {
             Some(s) => write!(f, "last to osd.{} on session {}", s.osd, s.session.0),
             None => f.write_str("waits"),

@@ -6,7 +6,7 @@
 
 use crate::client::Client;
 use crate::event::{Answer, Ask, AskId, Effect, Object, SessionId};
-use crate::request::{For, Sent};
+use crate::request::{Origin, Sent};
 use bytes::Bytes;
 use denc::{Encoder, Features};
 use messages::ops::{Watch as WatchArgs, watch_op};
@@ -55,7 +55,7 @@ fn seconds(t: Duration) -> u32 {
 impl Watches {
     /// Watches and notifies: their objects, and the OSDs that know of them.
     pub fn all(&self) -> impl Iterator<Item = (AskId, &Object, Option<OsdId>)> {
-        let osd = |known: &Option<Sent>| known.as_ref().and_then(|k| k.place.osds.acting_primary);
+        let osd = |known: &Option<Sent>| known.as_ref().and_then(|k| k.placement.osds.acting_primary);
         let watches = self.watches.iter().map(move |(id, w)| (*id, &w.object, osd(&w.known)));
         watches.chain(self.notifies.iter().map(move |(id, n)| (*id, &n.object, osd(&n.known))))
     }
@@ -80,9 +80,9 @@ impl Client {
         let is_ping = op == watch_op::PING;
         // A watch takes no room. Without one nobody could open an image of a full pool, to delete it.
         let flags = if is_ping { OsdFlags::READ } else { OsdFlags::WRITE | OsdFlags::FULL_TRY };
-        let mut ask = Ask::new(w.object.clone(), flags, vec![o]);
-        ask.timeout = self.op_timeout.filter(|_| op == watch_op::WATCH);
-        self.ask(if is_ping { For::Ping(id) } else { For::Watch(id) }, ask);
+        let mut request = Ask::new(w.object.clone(), flags, vec![o]);
+        request.timeout = self.op_timeout.filter(|_| op == watch_op::WATCH);
+        self.submit(if is_ping { Origin::Ping(id) } else { Origin::Watch(id) }, request);
     }
 
     pub(crate) fn watch_answered(&mut self, id: AskId, sent: Option<Sent>, answer: Answer) {
@@ -133,7 +133,8 @@ impl Client {
         let notifies = notifies.values_mut().map(|n| (&mut n.known, &n.object, OsdFlags::READ));
         for (known, object, flags) in watches.chain(notifies) {
             let Some(k) = known else { continue };
-            k.is_outdated |= self.places.of(object, flags).is_none_or(|now| k.place.is_new_interval(&now));
+            k.is_outdated |=
+                self.placements.of(object, flags).is_none_or(|now| k.placement.is_new_interval(&now));
         }
     }
 
@@ -155,7 +156,7 @@ impl Client {
         let untold: Vec<AskId> = stale.collect();
         // A ping that is on its way would find the watch unconnected, and report it lost.
         if !again.is_empty() {
-            self.requests.retain(|_, r| !matches!(r.for_whom, For::Ping(id) if again.contains(&id)));
+            self.requests.retain(|_, r| !matches!(r.origin, Origin::Ping(id) if again.contains(&id)));
         }
         again.into_iter().for_each(|id| self.watch_op(id, watch_op::RECONNECT));
         untold.into_iter().for_each(|id| self.tell(id));
@@ -187,9 +188,9 @@ impl Client {
         e.blob(&n.payload);
         let mut o = OsdOp::new(OpCode::NOTIFY).with_data(e.finish());
         o.set_notify_cookie(id.0);
-        let mut ask = Ask::new(n.object.clone(), OsdFlags::READ, vec![o]);
-        ask.timeout = self.op_timeout;
-        self.ask(For::Notify(id), ask);
+        let mut request = Ask::new(n.object.clone(), OsdFlags::READ, vec![o]);
+        request.timeout = self.op_timeout;
+        self.submit(Origin::Notify(id), request);
     }
 
     /// The OSD has told the watchers, or has refused. Their replies come later.

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use denc::Features;
-use dice::Dice;
 use messages::ops::watch_op;
 use messages::osd::{backoff_op, watch_event};
 use messages::{
@@ -10,6 +9,7 @@ use messages::{
     MWatchNotify, Message, OpCode, OsdFlags, OsdOp, Payload, Redirect,
 };
 use rados_core::{Answer, Ask, AskId, Client, Effect, Event, Object, SessionId};
+use rng::Rng;
 use std::sync::Arc;
 use std::time::Duration;
 use types::osdmap::{OsdMap, OsdMapIncremental, state};
@@ -51,13 +51,13 @@ struct Test {
 impl Test {
     /// Knows this map.
     fn new(map: &OsdMap) -> Test {
-        let client = Client::new(Dice::new(1));
+        let client = Client::new(Rng::new(1));
         let now = Utime { sec: 1000, nsec: 0 };
         let mut t = Test { client, now, sessions: Vec::new(), sent: Vec::new(), other: Vec::new() };
         t.event(Event::MonOpened);
-        let asked =
+        let requested =
             t.other.drain(..).any(|e| matches!(e, Effect::Mon(m) if m.header.kind == MMonSubscribe::KIND));
-        assert!(asked, "a client wants the map");
+        assert!(requested, "a client wants the map");
         t.map(map);
         t
     }
@@ -77,9 +77,9 @@ impl Test {
         m.maps.insert(map.epoch, map.to_bytes(FEATURES));
         self.event(Event::Mon(Message::new(&m, FEATURES)));
     }
-    fn ask(&mut self, id: u64, flags: OsdFlags) {
-        let ask = Ask::new(Object::new(POOL, "o"), flags, vec![OsdOp::read(0, 0)]);
-        self.event(Event::Ask(AskId(id), ask));
+    fn submit(&mut self, id: u64, flags: OsdFlags) {
+        let request = Ask::new(Object::new(POOL, "o"), flags, vec![OsdOp::read(0, 0)]);
+        self.event(Event::Ask(AskId(id), request));
     }
     /// The OSD to which the last request went.
     fn last(&self) -> OsdId {
@@ -110,7 +110,7 @@ fn requests_to_an_erasure_coded_pool_follow_the_primarys_shard() {
         m
     };
     let mut t = Test::new(&coded(1, &[OsdId::NONE.0, 1, 2]));
-    (1..=8).for_each(|id| t.ask(id, OsdFlags::READ | OsdFlags::BALANCE_READS));
+    (1..=8).for_each(|id| t.submit(id, OsdFlags::READ | OsdFlags::BALANCE_READS));
     t.map(&coded(2, &[1, 0, 2]));
     let shards: Vec<String> = t.sent.iter().map(|(.., op)| op.pgid.to_string()).collect();
     assert_eq!(shards, [["1.0s1"; 8], ["1.0s0"; 8]].concat());
@@ -120,7 +120,7 @@ fn requests_to_an_erasure_coded_pool_follow_the_primarys_shard() {
 #[test]
 fn requests_follow_the_primary_and_keep_their_number() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::WRITE);
+    t.submit(1, OsdFlags::WRITE);
     assert_eq!((t.last(), t.sent.len()), (OsdId(0), 1));
     // Another copy beside the same primary changes nothing for it.
     t.map(&map(2, &[0, 2]));
@@ -140,14 +140,14 @@ fn requests_follow_the_primary_and_keep_their_number() {
 #[test]
 fn a_broken_session_is_opened_again_and_a_silent_osd_only_at_the_next_tick() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     t.event(Event::Closed(t.sessions[0].0));
     assert_eq!((t.sessions.len(), t.sent.len()), (1, 1), "nobody answered there");
     t.now.sec += 1;
     t.event(Event::Tick);
     assert_eq!((t.sessions.len(), t.sent.len()), (2, 2));
     t.reply(|_| ());
-    t.ask(2, OsdFlags::READ);
+    t.submit(2, OsdFlags::READ);
     t.event(Event::Closed(t.sessions[1].0));
     assert_eq!((t.sessions.len(), t.sent.len()), (3, 4), "that one had answered before");
 }
@@ -161,9 +161,9 @@ fn writes_wait_while_the_pool_is_full_and_go_again_when_the_osd_dropped_them() {
         m
     };
     let mut t = Test::new(&full(1));
-    t.ask(1, OsdFlags::WRITE);
-    t.ask(2, OsdFlags::READ);
-    t.ask(3, OsdFlags::WRITE | OsdFlags::FULL_TRY);
+    t.submit(1, OsdFlags::WRITE);
+    t.submit(2, OsdFlags::READ);
+    t.submit(3, OsdFlags::WRITE | OsdFlags::FULL_TRY);
     assert_eq!(t.sent.len(), 2, "reads go, and writes that want an error instead");
     t.map(&map(2, &[0, 1]));
     assert_eq!(t.sent.iter().filter(|(_, _, op)| op.flags.has(OsdFlags::WRITE)).count(), 3);
@@ -172,7 +172,7 @@ fn writes_wait_while_the_pool_is_full_and_go_again_when_the_osd_dropped_them() {
 #[test]
 fn a_backoff_holds_requests_until_it_ends() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     let (session, ..) = t.sent[0].clone();
     let block = MOsdBackoff {
         pgid: SpgId::replicated(PgId::new(1, 0)),
@@ -184,7 +184,7 @@ fn a_backoff_holds_requests_until_it_ends() {
     };
     t.event(Event::Osd(session, Message::new(&block, FEATURES)));
     assert!(matches!(&t.other[..], [Effect::Osd(_, m)] if m.header.kind == MOsdBackoff::KIND), "it agrees");
-    t.ask(2, OsdFlags::READ);
+    t.submit(2, OsdFlags::READ);
     t.now.sec += 1;
     t.event(Event::Tick);
     assert_eq!(t.sent.len(), 1);
@@ -196,11 +196,11 @@ fn a_backoff_holds_requests_until_it_ends() {
 #[test]
 fn an_unknown_pool_is_an_error_only_when_the_newest_map_does_not_have_it() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    let ask = Ask::new(Object::new(PoolId(9), "o"), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
-    t.event(Event::Ask(AskId(1), ask));
+    let request = Ask::new(Object::new(PoolId(9), "o"), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
+    t.event(Event::Ask(AskId(1), request));
     let Some(Effect::Mon(m)) = t.other.pop() else { panic!("it asks for the newest epoch") };
-    let asked: MMonGetVersion = m.decode().unwrap();
-    let reply = MMonGetVersionReply { handle: asked.handle, version: 2, oldest_version: 1 };
+    let requested: MMonGetVersion = m.decode().unwrap();
+    let reply = MMonGetVersionReply { handle: requested.handle, version: 2, oldest_version: 1 };
     t.event(Event::Mon(Message::new(&reply, FEATURES)));
     assert!(t.answers().is_empty());
     t.map(&map(2, &[0, 1]));
@@ -210,10 +210,10 @@ fn an_unknown_pool_is_an_error_only_when_the_newest_map_does_not_have_it() {
 #[test]
 fn a_request_ends_by_its_timeout_and_one_that_is_cancelled_in_silence() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    let mut ask = Ask::new(Object::new(POOL, "o"), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
-    ask.timeout = Some(Duration::from_secs(3));
-    t.event(Event::Ask(AskId(1), ask));
-    t.ask(2, OsdFlags::READ);
+    let mut request = Ask::new(Object::new(POOL, "o"), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
+    request.timeout = Some(Duration::from_secs(3));
+    t.event(Event::Ask(AskId(1), request));
+    t.submit(2, OsdFlags::READ);
     t.event(Event::Cancel(AskId(2)));
     t.now.sec += 4;
     t.event(Event::Tick);
@@ -227,7 +227,7 @@ fn the_clients_timeout_ends_requests_watches_and_notifies_without_one_of_their_o
     let mut t = Test::new(&map(1, &[0, 1]));
     t.client.set_op_timeout(Some(Duration::from_secs(3)));
     let object = Object::new(POOL, "o");
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     t.event(Event::Watch(AskId(2), object.clone(), Duration::ZERO));
     t.event(Event::Notify(AskId(3), object.clone(), Bytes::new(), Duration::from_secs(60)));
     let mut longer = Ask::new(object, OsdFlags::READ, vec![OsdOp::read(0, 0)]);
@@ -242,7 +242,7 @@ fn the_clients_timeout_ends_requests_watches_and_notifies_without_one_of_their_o
 #[test]
 fn an_object_that_leads_on_in_a_circle_is_an_error() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     let mut hops = 0;
     while t.client.requests().count() > 0 {
         hops += 1;
@@ -264,10 +264,10 @@ fn a_watch_is_taken_up_again_and_its_loss_is_told() {
     let (session, _, op) = t.sent.last().unwrap().clone();
     assert_eq!((t.last(), op.ops[0].code, op.ops[0].watch().generation), (OsdId(1), OpCode::WATCH, 2));
     t.reply(|_| ());
-    let mut told =
+    let mut events =
         MWatchNotify { cookie: 5, notify_id: 3, opcode: watch_event::NOTIFY, ..MWatchNotify::default() };
-    told.payload = "hi".into();
-    t.event(Event::Osd(session, Message::new(&told, FEATURES)));
+    events.payload = "hi".into();
+    t.event(Event::Osd(session, Message::new(&events, FEATURES)));
     assert!(matches!(&t.other[..], [Effect::Notified { watch: AskId(5), notify: 3, .. }]));
     // The ping finds that the OSD forgot it.
     t.now.sec += 6;
@@ -279,7 +279,7 @@ fn a_watch_is_taken_up_again_and_its_loss_is_told() {
 #[test]
 fn bytes_that_are_no_message_end_the_session_and_requests_go_again() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     let (session, tid, _) = t.sent[0].clone();
     let mut bad = Message::new(&MOsdOpReply::to(&t.sent[0].2, 0, Epoch(1)), FEATURES).with_tid(tid);
     bad.front = bad.front.slice(..9);
@@ -293,7 +293,7 @@ fn a_client_tells_what_it_has_under_way_and_what_it_did() {
     let mut t = Test::new(&map(1, &[0, 1]));
     t.event(Event::Watch(AskId(5), Object::new(POOL, "w"), Duration::ZERO));
     t.reply(|_| ());
-    t.ask(1, OsdFlags::WRITE);
+    t.submit(1, OsdFlags::WRITE);
     t.now.sec += 11;
     let [pending] = &t.client.pending(t.now).collect::<Vec<_>>()[..] else { panic!("one has no answer") };
     let target = &pending.target;
@@ -349,8 +349,8 @@ impl Test {
 fn only_requests_of_pgs_that_split_or_merge_are_sent_again() {
     let mut t = Test::new(&resized(1, 4, 4));
     for hash in 0..4 {
-        let ask = Ask::new(Object::pg(POOL, hash), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
-        t.event(Event::Ask(AskId(hash.into()), ask));
+        let request = Ask::new(Object::pg(POOL, hash), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
+        t.event(Event::Ask(AskId(hash.into()), request));
     }
     let mut resent = |steps: &[(u32, u32)]| {
         t.resize(steps);
@@ -399,24 +399,24 @@ fn a_backoff_ends_with_its_pg() {
 #[test]
 fn a_map_that_would_misplace_objects_fails_requests_by_name_until_it_is_mended() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     let mut later = map(2, &[0, 1]);
     let rule = crush::Rule { ruleset: 0, kind: 5, min_size: 1, max_size: 100, steps: Vec::new() };
     Arc::make_mut(&mut later.crush).rules = vec![Some(rule)];
     t.map(&later);
     assert!(t.client.refusal().unwrap().contains("MSR rule"));
-    t.ask(2, OsdFlags::READ);
+    t.submit(2, OsdFlags::READ);
     let results: Vec<_> = t.answers().into_iter().map(|(id, answer)| (id, answer.result)).collect();
     assert_eq!(results, [1, 2].map(|id| (id, Errno::EOPNOTSUPP.negated())));
     t.map(&map(3, &[2, 1]));
-    t.ask(3, OsdFlags::READ);
+    t.submit(3, OsdFlags::READ);
     assert_eq!(t.last(), OsdId(2));
 }
 
 #[test]
 fn a_later_version_of_the_map_is_refused_not_read_in_part() {
     let mut t = Test::new(&map(1, &[0, 1]));
-    t.ask(1, OsdFlags::READ);
+    t.submit(1, OsdFlags::READ);
     let mut bytes = map(2, &[0, 1]).to_bytes(FEATURES).to_vec();
     // The version of the clients' part follows the wrapper's head.
     bytes[6] = 11;

@@ -9,7 +9,7 @@ use crate::show;
 use messages::{MConfig, Message};
 use rados_core::{Client, Follower};
 use runtime::asok::{BoundSocket, pretty};
-use runtime::common::{Way, register_common};
+use runtime::common::{ConfigObserver, register_common};
 use runtime::log::is_of_log;
 use runtime::{AdminSocket, Log, PerfCounters, System};
 use std::cell::{Cell, RefCell};
@@ -30,7 +30,7 @@ pub(crate) struct Admin {
     followers: RefCell<Vec<Weak<dyn Follower>>>,
     /// Requests that the log has called slow.
     slow: RefCell<BTreeSet<u64>>,
-    is_shut_out: Cell<bool>,
+    is_blocklisted: Cell<bool>,
 }
 
 impl Admin {
@@ -43,7 +43,7 @@ impl Admin {
             counters: PerfCounters::new(),
             followers: RefCell::default(),
             slow: RefCell::default(),
-            is_shut_out: Cell::new(false),
+            is_blocklisted: Cell::new(false),
         }
     }
     /// The client's configuration.
@@ -61,9 +61,9 @@ impl Admin {
             return;
         }
         let (socket, weak) = (AdminSocket::new("16.2.15"), Rc::downgrade(shell));
-        let (teller, counter, asked) = (weak.clone(), weak.clone(), weak);
+        let (for_options, counter, for_requests) = (weak.clone(), weak.clone(), weak);
         let tell = move |names: &[String]| {
-            if let Some(shell) = teller.upgrade() {
+            if let Some(shell) = for_options.upgrade() {
                 shell.apply_timeouts();
                 shell.admin.tell_followers(names);
             }
@@ -76,10 +76,10 @@ impl Admin {
             }
             None => PerfCounters::new(),
         };
-        let way = Way { on_change: Rc::new(tell), ..Way::of_table() };
-        register_common(&socket, &config, Rc::new(count), admin.log.clone(), way);
+        let observer = ConfigObserver { on_change: Rc::new(tell), ..ConfigObserver::of_table() };
+        register_common(&socket, &config, Rc::new(count), admin.log.clone(), observer);
         socket.register("objecter_requests", "show in-progress osd requests", move |_| {
-            match asked.upgrade() {
+            match for_requests.upgrade() {
                 Some(shell) => (0, pretty(&show::requests(&shell.core.borrow(), System::now()))),
                 None => (108, "the client ends".to_owned()),
             }
@@ -139,25 +139,25 @@ impl Admin {
     // ---- the log ------------------------------------------------------------------------------------------
 
     /// Time passes: requests that became slow are told once.
-    pub fn look(&self, client: &Client) {
+    pub fn report_slow_requests(&self, client: &Client) {
         if !tracing::enabled!(target: "objecter", tracing::Level::WARN) {
             return;
         }
         let late: Vec<(u64, String)> = client.late(System::now(), SLOW).collect();
-        let mut told = self.slow.borrow_mut();
-        for (tid, request) in late.iter().filter(|(tid, _)| !told.contains(tid)) {
+        let mut reported = self.slow.borrow_mut();
+        for (tid, request) in late.iter().filter(|(tid, _)| !reported.contains(tid)) {
             tracing::warn!(target: "objecter", "slow request, {SLOW:?} without an answer: tid {tid}: {request}");
         }
-        *told = late.into_iter().map(|(tid, _)| tid).collect();
+        *reported = late.into_iter().map(|(tid, _)| tid).collect();
     }
     /// A new map came.
-    pub fn look_at_map(&self, client: &Client, addrs: &AddrVec) {
+    pub fn on_map(&self, client: &Client, addrs: &AddrVec) {
         let map = client.map();
         if map.epoch > Epoch(0) {
             tracing::debug!(target: "objecter", "osdmap e{}", map.epoch);
         }
         let is_out = addrs.0.iter().any(|a| map.is_blocklisted(a));
-        match (self.is_shut_out.replace(is_out), is_out) {
+        match (self.is_blocklisted.replace(is_out), is_out) {
             (false, true) => {
                 tracing::error!(target: "rados", "this client ({addrs}) is blocklisted: OSDs refuse it")
             }

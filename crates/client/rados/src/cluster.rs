@@ -170,18 +170,18 @@ impl Cluster {
 
     /// Sends a request on an object. `then` gets the answer on the client's thread and must not block. It is
     /// called in any case: with ESHUTDOWN when the request is cancelled or the client ends.
-    pub fn ask_then(&self, id: AskId, ask: Ask, then: impl FnOnce(Answer) + Send + 'static) {
+    pub fn ask_then(&self, id: AskId, request: Ask, then: impl FnOnce(Answer) + Send + 'static) {
         let reply = Reply(Some(then));
-        self.post(move |local| local.ask_then(id, ask, |answer| reply.give(answer)));
+        self.post(move |local| local.ask_then(id, request, |answer| reply.give(answer)));
     }
 
     /// Sends a request on an object, for a thread that may wait.
-    pub fn ask_blocking(&self, ask: Ask) -> Answer {
+    pub fn ask_blocking(&self, request: Ask) -> Answer {
         if self.is_forked() {
             return ended();
         }
         let (to, from) = std::sync::mpsc::sync_channel(1);
-        self.ask_then(self.ask_id(), ask, move |answer| drop(to.send(answer)));
+        self.ask_then(self.ask_id(), request, move |answer| drop(to.send(answer)));
         from.recv().unwrap_or_else(|_| ended())
     }
 
@@ -231,12 +231,12 @@ impl Cluster {
 
     async fn answer(
         &self,
-        ask: impl FnOnce(&Local, AskId, oneshot::Sender<Answer>) + Send + 'static,
+        send: impl FnOnce(&Local, AskId, oneshot::Sender<Answer>) + Send + 'static,
     ) -> Answer {
         let (to, from) = oneshot::channel();
         let mut waiting = Waiting { cluster: Some(self), id: self.ask_id() };
         let id = waiting.id;
-        self.post(move |local| ask(local, id, to));
+        self.post(move |local| send(local, id, to));
         let answer = from.await.unwrap_or_else(|_| ended());
         waiting.cluster = None;
         answer
@@ -286,8 +286,8 @@ async fn serve(
 }
 
 impl Rados for Cluster {
-    async fn ask(&self, ask: Ask) -> Answer {
-        self.answer(|local, id, to| local.ask_then(id, ask, move |a| drop(to.send(a)))).await
+    async fn ask(&self, request: Ask) -> Answer {
+        self.answer(|local, id, to| local.ask_then(id, request, move |a| drop(to.send(a)))).await
     }
     async fn ask_mon(&self, msg: Message) -> Message {
         self.run_while_awaited(|local| async move { local.ask_mon(msg).await }).await.unwrap_or_default()

@@ -7,7 +7,6 @@ use crate::conf::{Conf, ConfError};
 use crate::show::message;
 use bytes::Bytes;
 use cephx::TicketStore;
-use dice::Dice;
 use messages::{MConfig, MFsMap, MMonSubscribe, MOsdMap, Message, Payload, SubItem};
 use monc::{LinkEvent, Modes, MonLink};
 use msgr::auth::{ClientAuth, ServerAuth};
@@ -16,6 +15,7 @@ use rados_core::{
     Answer, Ask, AskId, Client, Effect, Event, Follower, Host, Note, Object, Rados, SessionId, WatchEvent,
     WatchSender, Watched,
 };
+use rng::Rng;
 use runtime::{AdminSocket, Log, PerfCounters, System, Turns};
 use std::any::Any;
 use std::cell::{OnceCell, RefCell};
@@ -71,7 +71,7 @@ impl ConnectError {
 pub(crate) struct Facts {
     map: Mutex<Arc<OsdMap>>,
     global_id: AtomicU64,
-    next_ask: AtomicU64,
+    next_request_id: AtomicU64,
     addrs: Mutex<AddrVec>,
     mon_timeout: Mutex<Option<Duration>>,
 }
@@ -91,7 +91,7 @@ impl Facts {
     }
     /// A number for a request that nobody else has.
     pub fn ask_id(&self) -> AskId {
-        AskId(self.next_ask.fetch_add(1, Ordering::Relaxed) + 1)
+        AskId(self.next_request_id.fetch_add(1, Ordering::Relaxed) + 1)
     }
 }
 
@@ -118,8 +118,8 @@ pub(crate) struct Shell {
     /// Sessions by the machine's numbers, and the numbers by those of the connections.
     osds: RefCell<BTreeMap<SessionId, (OsdId, Connection)>>,
     numbers: RefCell<BTreeMap<u64, SessionId>>,
-    asked: RefCell<BTreeMap<AskId, Then<Answer>>>,
-    asked_mon: RefCell<BTreeMap<AskId, Then<Message>>>,
+    pending: RefCell<BTreeMap<AskId, Then<Answer>>>,
+    pending_mon: RefCell<BTreeMap<AskId, Then<Message>>>,
     watches: RefCell<BTreeMap<AskId, WatchSender>>,
     /// Work that waits for the last message of all sockets that were ready together.
     after: RefCell<Vec<Box<dyn FnOnce()>>>,
@@ -168,7 +168,7 @@ impl Shell {
         if !Arc::ptr_eq(&known, core.map()) {
             known.clone_from(core.map());
             drop(known);
-            self.admin.look_at_map(&core, &self.facts.addrs());
+            self.admin.on_map(&core, &self.facts.addrs());
         }
     }
 
@@ -181,7 +181,7 @@ impl Shell {
                 }
             }
             Effect::Answered(id, answer) => {
-                let then = self.asked.borrow_mut().remove(&id);
+                let then = self.pending.borrow_mut().remove(&id);
                 if let Some(then) = then {
                     then(answer);
                 }
@@ -193,7 +193,7 @@ impl Shell {
                 }
             }
             Effect::MonAnswered(id, msg) => {
-                let then = self.asked_mon.borrow_mut().remove(&id);
+                let then = self.pending_mon.borrow_mut().remove(&id);
                 if let Some(then) = then {
                     then(msg);
                 }
@@ -283,7 +283,7 @@ impl Shell {
             self.closed();
         }
         self.event(Event::Tick);
-        self.admin.look(&self.core.borrow());
+        self.admin.report_slow_requests(&self.core.borrow());
         if link.is_ready() { TICK } else { HUNT }
     }
 }
@@ -411,15 +411,15 @@ impl Local {
             None => TicketStore::none(conf.name.clone()),
         };
         let shell = Rc::new(Shell {
-            core: RefCell::new(Client::new(Dice::new(System::random_u64()))),
+            core: RefCell::new(Client::new(Rng::new(System::random_u64()))),
             admin: Admin::new(conf.clone(), log),
             turns: Turns::default(),
             messenger: OnceCell::new(),
             link: OnceCell::new(),
             osds: RefCell::default(),
             numbers: RefCell::default(),
-            asked: RefCell::default(),
-            asked_mon: RefCell::default(),
+            pending: RefCell::default(),
+            pending_mon: RefCell::default(),
             watches: RefCell::default(),
             after: RefCell::default(),
             turn_end: Rc::default(),
@@ -471,18 +471,18 @@ impl Local {
         &self.0.shell.facts
     }
     /// Sends a request on an object; `then` gets the answer, on this thread.
-    pub fn ask_then(&self, id: AskId, ask: Ask, then: impl FnOnce(Answer) + 'static) {
-        self.answered_event(id, Event::Ask(id, ask), then);
+    pub fn ask_then(&self, id: AskId, request: Ask, then: impl FnOnce(Answer) + 'static) {
+        self.answered_event(id, Event::Ask(id, request), then);
     }
     fn answered_event(&self, id: AskId, event: Event, then: impl FnOnce(Answer) + 'static) {
-        self.0.shell.asked.borrow_mut().insert(id, Box::new(then));
+        self.0.shell.pending.borrow_mut().insert(id, Box::new(then));
         self.0.shell.event(event);
     }
     /// Nobody waits for this answer any more.
     pub fn cancel(&self, id: AskId) {
         let shell = &self.0.shell;
-        let was = shell.asked.borrow_mut().remove(&id).is_some();
-        if was || shell.asked_mon.borrow_mut().remove(&id).is_some() {
+        let was = shell.pending.borrow_mut().remove(&id).is_some();
+        if was || shell.pending_mon.borrow_mut().remove(&id).is_some() {
             shell.event(Event::Cancel(id));
         }
     }
@@ -592,15 +592,15 @@ impl Drop for Waiting<'_> {
 }
 
 impl Rados for Local {
-    async fn ask(&self, ask: Ask) -> Answer {
-        self.answer(|id| Event::Ask(id, ask)).await
+    async fn ask(&self, request: Ask) -> Answer {
+        self.answer(|id| Event::Ask(id, request)).await
     }
     async fn ask_mon(&self, msg: Message) -> Message {
         let (to, from) = oneshot::channel();
         let waiting = Waiting { local: self, id: self.ask_id() };
         let then = move |msg: Message| drop(to.send(msg));
-        self.0.shell.asked_mon.borrow_mut().insert(waiting.id, Box::new(then));
-        self.0.shell.event(Event::AskMon(waiting.id, msg));
+        self.0.shell.pending_mon.borrow_mut().insert(waiting.id, Box::new(then));
+        self.0.shell.event(Event::MonRequest(waiting.id, msg));
         // (Without one, the client has ended, and no message is understood as an answer.)
         from.await.unwrap_or_default()
     }
@@ -643,8 +643,8 @@ impl Host for Local {
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         tokio::task::spawn_local(task);
     }
-    fn ask_then(&self, ask: Ask, then: impl FnOnce(Answer) + 'static) {
-        Local::ask_then(self, self.ask_id(), ask, then);
+    fn ask_then(&self, request: Ask, then: impl FnOnce(Answer) + 'static) {
+        Local::ask_then(self, self.ask_id(), request, then);
     }
     fn option(&self, name: &str) -> String {
         self.0.shell.admin.conf().get(name).unwrap_or_default()

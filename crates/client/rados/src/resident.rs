@@ -7,11 +7,11 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-struct Place {
+struct ResidentId {
     cluster: Cluster,
     id: u64,
 }
-impl Drop for Place {
+impl Drop for ResidentId {
     fn drop(&mut self) {
         let id = self.id;
         self.cluster.post(move |local| local.unsettle(id));
@@ -20,12 +20,12 @@ impl Drop for Place {
 
 /// See the module's documentation. Cloning clones the handle; the value ends with the last one.
 pub struct Resident<T> {
-    place: Arc<Place>,
+    id: Arc<ResidentId>,
     kind: PhantomData<fn() -> T>,
 }
 impl<T> Clone for Resident<T> {
     fn clone(&self) -> Self {
-        Resident { place: self.place.clone(), kind: PhantomData }
+        Resident { id: self.id.clone(), kind: PhantomData }
     }
 }
 
@@ -39,24 +39,24 @@ impl<T: Clone + 'static> Resident<T> {
         F: Future<Output = Result<T, E>> + 'static,
         E: Send + 'static,
     {
-        let place = Place { cluster: cluster.clone(), id: cluster.ask_id().0 };
-        let id = place.id;
+        let resident_id = ResidentId { cluster: cluster.clone(), id: cluster.ask_id().0 };
+        let id = resident_id.id;
         let made = cluster.run(move |local| async move {
             let value = make(local.clone()).await?;
             local.settle(id, value);
             Ok(())
         });
         let made: Result<(), E> = made.await?;
-        Some(made.map(|()| Resident { place: Arc::new(place), kind: PhantomData }))
+        Some(made.map(|()| Resident { id: Arc::new(resident_id), kind: PhantomData }))
     }
 
     /// The client that it lives with.
     pub fn cluster(&self) -> &Cluster {
-        &self.place.cluster
+        &self.id.cluster
     }
     /// Does something with it, on its thread, which must not block.
     pub fn post(&self, work: impl FnOnce(T) + Send + 'static) {
-        let id = self.place.id;
+        let id = self.id.id;
         self.cluster().post(move |local| {
             if let Some(value) = local.resident::<T>(id) {
                 work((*value).clone());

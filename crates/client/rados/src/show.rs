@@ -56,8 +56,8 @@ fn target(t: &Target) -> Map<String, Value> {
         ("osd", json!(t.osd.map_or(-1, |o| o.0))),
         ("object_id", json!(text(&t.object.name))),
         ("object_locator", json!(locator(&t.object.locator))),
-        ("target_object_id", json!(text(&t.asked.name))),
-        ("target_object_locator", json!(locator(&t.asked.locator))),
+        ("target_object_id", json!(text(&t.requested.name))),
+        ("target_object_locator", json!(locator(&t.requested.locator))),
         ("paused", json!(i32::from(t.is_held))),
         ("used_replica", json!(i32::from(t.by_replica))),
         ("precalc_pgid", json!(0)),
@@ -92,7 +92,7 @@ pub fn requests(client: &Client, now: Utime) -> Value {
         Value::Object(row)
     });
     let (mut pool_ops, mut pool_stats, mut statfs) = (Vec::new(), Vec::new(), Vec::new());
-    for (tid, msg) in client.asked_monitors() {
+    for (tid, msg) in client.pending_mon_requests() {
         match msg.header.kind {
             MPoolOp::KIND => {
                 let m: MPoolOp = msg.decode().unwrap_or_default();

@@ -10,7 +10,7 @@
 //! - A read sees all bytes whose write was answered (`overlay`).
 //! - The next flush tells an error. The bytes are gone then, as with a disk.
 
-use crate::held::{Batch, Late};
+use crate::dirty::{Batch, Late};
 use crate::layout::Extent;
 use crate::overlay::Overlay;
 use crate::state::{Image, Inside};
@@ -36,7 +36,7 @@ impl<R: Host> Image<R> {
     /// Takes the bytes of an extent. `then` is called as soon as there is room for them.
     pub(crate) fn hold(&self, x: Extent, bytes: Bytes, inside: Inside<R>, then: impl FnOnce() + 'static) {
         let cache = &self.0.cache;
-        if !cache.late.borrow().is_empty() || !cache.has_room(&bytes) {
+        if !cache.late.borrow().is_empty() || !cache.has_capacity(&bytes) {
             cache.late.borrow_mut().push_back(Late { x, bytes, inside, then: Box::new(then) });
             return;
         }
@@ -70,13 +70,13 @@ impl<R: Host> Image<R> {
     pub(crate) async fn settled(&self, object: u64) {
         let cache = &self.0.cache;
         let last = cache.last.get();
-        let look = || {
+        let poll = || {
             let objects = cache.objects.borrow();
             let Some(held) = objects.get(&object) else { return Some(()) };
             let is_newer = |b: &Option<Batch<Inside<R>>>| b.as_ref().is_none_or(|b| b.number > last);
             (is_newer(&held.flying) && is_newer(&held.waiting)).then_some(())
         };
-        cache.landed.until(look).await;
+        cache.landed.until(poll).await;
     }
 
     // ---- to the cluster -----------------------------------------------------------------------------------
@@ -107,10 +107,10 @@ impl<R: Host> Image<R> {
             && ranges.len() <= RANGES_MAX
         {
             let op = self.hinted(may_be_new, writes(Op::write(), &ranges));
-            let ask = self.0.data.borrow().request(self.object_name(object), op);
+            let request = self.0.data.borrow().request(self.object_name(object), op);
             return self
                 .rados()
-                .ask_then(ask, move |answer| image.landed(object, answer.checked().map(drop)));
+                .ask_then(request, move |answer| image.landed(object, answer.checked().map(drop)));
         }
         self.rados().spawn(async move {
             // (The lock may be lost since the write was answered.)
@@ -130,7 +130,11 @@ impl<R: Host> Image<R> {
         loop {
             let next = {
                 let mut late = cache.late.borrow_mut();
-                if late.front().is_some_and(|l| cache.has_room(&l.bytes)) { late.pop_front() } else { None }
+                if late.front().is_some_and(|l| cache.has_capacity(&l.bytes)) {
+                    late.pop_front()
+                } else {
+                    None
+                }
             };
             let Some(Late { x, bytes, inside, then }) = next else { break };
             cache.add(x, bytes, inside);

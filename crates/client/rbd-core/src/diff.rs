@@ -117,9 +117,9 @@ impl<R: Host> Image<R> {
         if from != SnapId(0) && from >= self.snap() {
             return if from == self.snap() { Ok(()) } else { Err(Errno::EINVAL) };
         }
-        let (place, length) = self.place(offset, length)?;
+        let (position, length) = self.image_range(offset, length)?;
         let fast = if whole { self.fast_diff(from).await? } else { None };
-        let extents = header.layout.pieces(place, length);
+        let extents = header.layout.pieces(position, length);
         for window in extents.chunks(AT_ONCE) {
             let wanted = |object: u64| fast.as_ref().is_none_or(|f| f.get(object as usize) != Some(&None));
             let work = window.iter().map(|x| -> Boxed<'_, Result<Ranges, Errno>> {
@@ -170,13 +170,13 @@ impl<R: Host> Image<R> {
             return Ok(());
         }
         let data: Pool<R> = self.0.data.borrow().clone();
-        let look = async |object: u64| match data.clones(self.object_name(object)).await {
+        let inspect = async |object: u64| match data.clones(self.object_name(object)).await {
             Ok((clones, seq)) => Ok(differs(&clones, seq, from, to).then_some(object)),
             Err(Errno::ENOENT) => Ok(None),
             Err(e) => Err(e),
         };
         let objects = if from == to { 0 } else { layout.objects(self.size()) };
-        in_order(AT_ONCE, 0..objects, &look, |object| {
+        in_order(AT_ONCE, 0..objects, &inspect, |object| {
             let ranges = object.into_iter().flat_map(|object| layout.ranges(object, 0, layout.object_size()));
             ranges.for_each(|(offset, _, length)| tell(offset, length));
             Ok(())
@@ -213,10 +213,10 @@ impl<R: Host> Image<R> {
             return Ok(None);
         }
         let snaps = header.snaps.keys().copied().chain([SnapId::HEAD]);
-        let way: Vec<SnapId> = snaps.filter(|s| *s >= from && *s <= to).collect();
+        let snap_path: Vec<SnapId> = snaps.filter(|s| *s >= from && *s <= to).collect();
         let mut diff: Vec<Option<bool>> = Vec::new();
         let mut before: Option<BitVector> = None;
-        for snap in way {
+        for snap in snap_path {
             if header.flags_at(snap) & invalid != 0 {
                 return Ok(None);
             }

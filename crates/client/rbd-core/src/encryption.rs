@@ -152,13 +152,13 @@ impl<R: Host> Image<R> {
             if !stored.is_empty() {
                 self.each_range(volume, sectors, |at, a, b| volume.sectors.decrypt(at, &mut new[a..b]));
             }
-            let place = &mut new[start..start + bytes.len()];
+            let target = &mut new[start..start + bytes.len()];
             if let Some(expected) = expected
-                && let Some(at) = place.iter().zip(expected).position(|(a, b)| a != b)
+                && let Some(at) = target.iter().zip(expected).position(|(a, b)| a != b)
             {
                 return Err((Errno::EILSEQ, at as u64));
             }
-            place.copy_from_slice(bytes);
+            target.copy_from_slice(bytes);
             self.each_range(volume, sectors, |at, a, b| volume.sectors.encrypt(at, &mut new[a..b]));
             let new = new.freeze();
             let guarded = |op: Op| {
@@ -204,11 +204,11 @@ impl<R: Host> Image<R> {
             if self.is_absent(sectors.object) && !self.is_shared(sectors.object) {
                 break None;
             }
-            let ask = {
+            let request = {
                 let name = names::data(&self.0.header.borrow().prefix, sectors.object);
                 self.0.data.borrow().request(name, op.clone())
             };
-            match self.rados().ask(ask).await.checked() {
+            match self.rados().ask(request).await.checked() {
                 Err(Errno::ENOENT) if self.is_shared(sectors.object) => {
                     self.will_exist(sectors.object..sectors.object + 1).await?;
                     self.copy_up(sectors.object).await?;

@@ -45,9 +45,9 @@ impl Liar {
 }
 
 impl Rados for Liar {
-    async fn ask(&self, ask: Ask) -> Answer {
+    async fn ask(&self, request: Ask) -> Answer {
         let mut answer = Answer::default();
-        for op in ask.ops {
+        for op in request.ops {
             let Some((result, data)) = self.output() else {
                 return Answer { result: Errno::ESHUTDOWN.negated(), ..Answer::default() };
             };
@@ -140,53 +140,53 @@ pub fn fuzz_image(data: &[u8]) {
 /// Inputs to start from: an image of 8 MiB, opened and read.
 pub fn samples() -> Vec<Vec<u8>> {
     let mut out = Vec::new();
-    let mut say = |f: &dyn Fn(&mut Encoder)| {
+    let mut push = |f: &dyn Fn(&mut Encoder)| {
         let mut e = Encoder::new(Features::ALL);
         f(&mut e);
         out.push(0);
         out.extend_from_slice(&(e.len() as u16).to_le_bytes());
         out.extend_from_slice(&e.finish());
     };
-    say(&|e| e.u32(0)); // images
-    say(&|e| e.u32(0)); // trash
-    say(&|e| e.put("abc")); // the id
+    push(&|e| e.u32(0)); // images
+    push(&|e| e.u32(0)); // trash
+    push(&|e| e.put("abc")); // the id
     for time in 0..2 {
         if time == 1 {
-            say(&|e| e.u32(0)); // the pool's options
-            say(&|e| e.u32(0)); // the image's
+            push(&|e| e.u32(0)); // the pool's options
+            push(&|e| e.u32(0)); // the image's
         }
-        say(&|e| {
+        push(&|e| {
             e.u8(22);
             e.u64(8 << 20);
         });
-        say(&|e| {
+        push(&|e| {
             e.u64(1);
             e.u64(1);
         });
-        say(&|e| e.put("rbd_data.abc"));
-        say(&|e| e.u64(0));
-        say(&|e| {
+        push(&|e| e.put("rbd_data.abc"));
+        push(&|e| e.u64(0));
+        push(&|e| {
             e.u64(0);
             e.u32(0);
         });
-        say(&|e| e.i64(-1));
-        say(&|e| types::rbd::Parent::default().encode_spec(e));
-        say(&|e| e.u8(0));
-        say(&|e| e.put(&types::lock::LockInfo::default()));
-        say(&|e| e.u64(0));
-        say(&|e| e.u64(0));
-        say(&|e| e.u64(0));
-        say(&|e| e.u64(0));
-        say(&|e| {
+        push(&|e| e.i64(-1));
+        push(&|e| types::rbd::Parent::default().encode_spec(e));
+        push(&|e| e.u8(0));
+        push(&|e| e.put(&types::lock::LockInfo::default()));
+        push(&|e| e.u64(0));
+        push(&|e| e.u64(0));
+        push(&|e| e.u64(0));
+        push(&|e| e.u64(0));
+        push(&|e| {
             e.versioned(1, 1, |e| {
                 e.i64(-1);
                 e.put("");
             });
         });
     }
-    say(&|e| e.put(&News::HeaderUpdated));
+    push(&|e| e.put(&News::HeaderUpdated));
     for _ in 0..20 {
-        say(&|e| e.u64(7));
+        push(&|e| e.u64(7));
     }
     vec![out]
 }

@@ -7,8 +7,8 @@
 //!   the next request.
 //! - An image with the feature `exclusive-lock` is written only while this client has the lock.
 
+use crate::dirty::Cache;
 use crate::header::Header;
-use crate::held::Cache;
 use crate::state::{Access, Image, Inner, Migrating, ObjectMap, Open, Ownership};
 use crate::sync::{Alone, Boxed, Flights, Gate, Pass, Signal, all};
 use crate::{ids, mirror, names};
@@ -128,7 +128,7 @@ impl<R: Host> Image<R> {
             watch: RefCell::default(),
             owner: Ownership::default(),
             map: ObjectMap::default(),
-            news: Signal::default(),
+            changed: Signal::default(),
             updates: Cell::new(0),
             closed: Cell::new(false),
             touched: Cell::default(),
@@ -169,7 +169,7 @@ impl<R: Host> Image<R> {
         if self.0.closed.replace(true) {
             return Ok(());
         }
-        self.0.news.tell();
+        self.0.changed.tell();
         self.release().await;
         let flushed = self.0.cache.flushed();
         self.rados().note(Note::Event, || format!("image {} is closed", self.title()));
@@ -271,11 +271,11 @@ impl<R: Host> Image<R> {
     /// image is closed. [`Image::refresh`] then reads the change: a size, a snapshot, metadata. A lost watch
     /// counts as an update. An image that was opened read-only has no watch, and so no updates.
     pub async fn next_update(&self, seen: u64) -> Option<u64> {
-        let look = || match self.0.closed.get() {
+        let poll = || match self.0.closed.get() {
             true => Some(None),
             false => (self.updates() > seen).then(|| Some(self.updates())),
         };
-        self.0.news.until(look).await
+        self.0.changed.until(poll).await
     }
     /// The header changed, or may have.
     pub(crate) fn header_updated(&self) {
@@ -283,7 +283,7 @@ impl<R: Host> Image<R> {
         self.0.settings_stale.set(true);
         self.0.stale.set(true);
         self.0.updates.set(self.updates() + 1);
-        self.0.news.tell();
+        self.0.changed.tell();
     }
     /// Reads it in any case.
     pub(crate) async fn reload(&self) -> Result<(), Errno> {

@@ -137,12 +137,12 @@ mod tests {
                 assert_eq!(p.at, at);
                 at += p.length;
                 assert!(p.offset + p.length <= l.object_size() && p.object < l.objects(from + length));
-                let mut seen = 0;
+                let mut count = 0;
                 for (image, inside, n) in l.ranges(p.object, p.offset, p.length) {
-                    assert_eq!((image, inside), (from + p.at + seen, seen));
-                    seen += n;
+                    assert_eq!((image, inside), (from + p.at + count, count));
+                    count += n;
                 }
-                assert_eq!(seen, p.length);
+                assert_eq!(count, p.length);
             }
             assert_eq!(at, length);
             assert_eq!(l.piece(from, length), None);

@@ -11,18 +11,20 @@
 
 #![forbid(unsafe_code)]
 
+mod builder;
 mod cache;
 mod clone;
 mod copy;
 pub mod diff;
 pub mod directory;
-mod draft;
+mod dirty;
 mod encryption;
+mod error;
 pub mod family;
+mod fast_path;
 pub mod fuzz;
 pub mod group;
 pub mod header;
-mod held;
 mod ids;
 mod image;
 pub mod layout;
@@ -37,10 +39,8 @@ mod object_map;
 mod options;
 mod overlay;
 pub mod overrides;
-mod quick;
 pub mod read;
 mod rebuild;
-mod refusal;
 pub mod removal;
 mod resize;
 mod settings;
@@ -53,8 +53,8 @@ pub mod sync;
 mod work;
 mod write;
 
+pub use builder::ImageBuilder;
 pub use directory::Create;
-pub use draft::Draft;
 pub use header::{Header, Snap};
 pub use lock::{blocklist_name, shut_out};
 pub use mirror::Mirror;

@@ -20,7 +20,7 @@ use types::{EntityAddr, Errno};
 const TAG: &str = "internal";
 const COOKIE: &str = "auto ";
 /// Until an owner that has agreed is asked again.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Until an owner that lives but does not answer is asked again.
 const RETRY: Duration = Duration::from_secs(1);
 /// Requests of others whose results are remembered.
@@ -63,10 +63,10 @@ impl<R: Host> Image<R> {
     }
 
     /// Tells everyone who has the image open, without waiting for them.
-    pub(crate) fn tell(&self, news: News) {
+    pub(crate) fn tell(&self, notification: News) {
         let image = self.clone();
         self.rados().spawn(async move {
-            tell_all(&image.0.pool, image.header_name(), news).await;
+            tell_all(&image.0.pool, image.header_name(), notification).await;
         });
     }
     /// Says that the header changed, and waits until the others know.
@@ -105,7 +105,7 @@ impl<R: Host> Image<R> {
     pub(crate) async fn acquire_if_free(&self) -> Result<(), Errno> {
         self.acquire_by(false).await.map_err(|e| if e == Errno::EBUSY { Errno::EROFS } else { e })
     }
-    async fn acquire_by(&self, asking: bool) -> Result<(), Errno> {
+    async fn acquire_by(&self, may_request: bool) -> Result<(), Errno> {
         let owner = &self.0.owner;
         let _one = owner.acquiring.enter_alone().await;
         if owner.held.get() {
@@ -118,7 +118,7 @@ impl<R: Host> Image<R> {
                     *owner.cookie.borrow_mut() = cookie;
                     break;
                 }
-                Err(Errno::EBUSY) => self.ask_owner(asking).await?,
+                Err(Errno::EBUSY) => self.request_lock(may_request).await?,
                 Err(e) => return Err(e),
             }
         }
@@ -138,9 +138,9 @@ impl<R: Host> Image<R> {
         Ok(())
     }
 
-    /// Asks for the lock, and waits until another try makes sense. Without `asking`, only a dead owner lets
+    /// Asks for the lock, and waits until another try makes sense. Without `may_request`, only a dead owner lets
     /// it go.
-    async fn ask_owner(&self, asking: bool) -> Result<(), Errno> {
+    async fn request_lock(&self, may_request: bool) -> Result<(), Errno> {
         let (oid, owner) = (self.header_name(), &self.0.owner);
         let info = self.0.pool.lock_info(oid.clone(), LOCK).await?;
         let Some((id, facts)) = info.lockers.iter().next() else { return Ok(()) };
@@ -148,8 +148,8 @@ impl<R: Host> Image<R> {
         let Some(handle) = handle.filter(|_| info.kind == kind::EXCLUSIVE && info.tag == TAG) else {
             return Err(Errno::EBUSY);
         };
-        if !asking {
-            return match self.lives(facts, handle).await? {
+        if !may_request {
+            return match self.is_alive(facts, handle).await? {
                 true => Err(Errno::EROFS),
                 false => self.break_dead(id, facts).await,
             };
@@ -159,8 +159,8 @@ impl<R: Host> Image<R> {
         let (_, replies) = self.0.pool.notify(oid, request, NOTIFY).await;
         match replies.replies.values().find_map(read_response) {
             Some(Ok(())) => {
-                let released = self.0.news.until(|| (owner.releases.get() != before).then_some(()));
-                within(self.rados().sleep(PATIENCE), released).await;
+                let released = self.0.changed.until(|| (owner.releases.get() != before).then_some(()));
+                within(self.rados().sleep(RETRY_INTERVAL), released).await;
                 Ok(())
             }
             Some(Err(Errno::EROFS)) => Err(Errno::EROFS),
@@ -168,7 +168,7 @@ impl<R: Host> Image<R> {
                 self.rados().sleep(RETRY).await;
                 Ok(())
             }
-            None if self.lives(facts, handle).await? => {
+            None if self.is_alive(facts, handle).await? => {
                 self.rados().sleep(RETRY).await;
                 Ok(())
             }
@@ -177,7 +177,7 @@ impl<R: Host> Image<R> {
     }
 
     /// True while an owner watches the image.
-    async fn lives(&self, facts: &LockerInfo, handle: u64) -> Result<bool, Errno> {
+    async fn is_alive(&self, facts: &LockerInfo, handle: u64) -> Result<bool, Errno> {
         let is_owner = |cookie: u64, a: &EntityAddr| {
             cookie == handle && (a.sock, a.nonce) == (facts.addr.sock, facts.addr.nonce)
         };
@@ -304,7 +304,7 @@ impl<R: Host> Image<R> {
             }
             _ => Bytes::new(),
         };
-        self.0.news.tell();
+        self.0.changed.tell();
         let image = self.clone();
         self.rados().spawn(async move { image.reply(me.handle, notify, reply).await });
     }
@@ -346,10 +346,10 @@ impl<R: Host> Image<R> {
         all.insert(id, None);
         let image = self.clone();
         self.rados().spawn(async move {
-            let told = Cell::new(0);
+            let reported = Cell::new(0);
             let progress = |done: u64, all: u64| {
                 let percent = done.saturating_mul(100).checked_div(all).unwrap_or(0);
-                if told.replace(percent) != percent {
+                if reported.replace(percent) != percent {
                     image.tell(News::Progress(id, done, all));
                 }
             };

@@ -320,8 +320,8 @@ impl News {
 }
 
 /// Tells everyone who has an image open. (Those who do not hear it look for themselves.)
-pub(crate) async fn tell_all<R: Rados>(pool: &Pool<R>, header: String, news: News) {
-    let _ = pool.notify(header, news.write(), NOTIFY).await;
+pub(crate) async fn tell_all<R: Rados>(pool: &Pool<R>, header: String, notification: News) {
+    let _ = pool.notify(header, notification.write(), NOTIFY).await;
 }
 
 /// The reply that says how a request went.
@@ -370,9 +370,9 @@ mod tests {
     #[test]
     fn librbds_messages_are_understood_and_written_alike() {
         for hex in CAPTURED {
-            let (payload, news) = (bytes(hex), News::read(&bytes(hex)).unwrap());
-            assert!(!matches!(news, News::Unknown(_)), "{hex}");
-            assert_eq!(news.write(), payload, "{news:?}");
+            let (payload, notification) = (bytes(hex), News::read(&bytes(hex)).unwrap());
+            assert!(!matches!(notification, News::Unknown(_)), "{hex}");
+            assert_eq!(notification.write(), payload, "{notification:?}");
             for n in 1..payload.len() {
                 assert!(News::read(&payload.slice(..n)).is_err());
             }

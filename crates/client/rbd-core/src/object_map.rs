@@ -144,7 +144,7 @@ impl<R: Host> Image<R> {
     /// of them did not exist.
     async fn changing(&self, objects: Range<u64>, changes: impl Fn(u8) -> bool) -> Option<(Busy<'_>, bool)> {
         let map = &self.0.map;
-        let look = || {
+        let poll = || {
             let bits = map.bits.borrow();
             let Some(bits) = bits.as_ref() else { return Some(None) };
             let all = objects.start..objects.end.min(bits.count);
@@ -159,7 +159,7 @@ impl<R: Host> Image<R> {
             let is_new = range.clone().any(|i| bits.get(i) == NONE);
             Some(Some((Busy(map, range), is_new)))
         };
-        map.changed.until(look).await
+        map.changed.until(poll).await
     }
 
     async fn change_map(&self, busy: Busy<'_>, new: u8, old: Option<u8>) -> Result<(), Errno> {

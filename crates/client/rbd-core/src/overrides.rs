@@ -48,12 +48,12 @@ const NOT_IN_IMAGES: &[&str] = &[
 
 /// Options that a pool may have for itself, or an image, by their names.
 pub fn options(in_image: bool) -> Vec<Opt> {
-    let is_here = |o: &Opt| {
+    let applies = |o: &Opt| {
         o.name.starts_with("rbd_")
             && !NEVER.contains(&o.name)
             && !(in_image && (NOT_IN_IMAGES.contains(&o.name) || o.name.starts_with("rbd_mirror_")))
     };
-    let mut all: Vec<Opt> = options::all().filter(is_here).collect();
+    let mut all: Vec<Opt> = options::all().filter(applies).collect();
     all.sort_by_key(|o| o.name);
     all
 }

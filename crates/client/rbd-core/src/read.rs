@@ -45,7 +45,7 @@ pub(crate) fn bytes_of(answer: Answer, length: u64) -> Result<Bytes, Errno> {
 impl<R: Host> Image<R> {
     /// The place in the image of a range that a user means, cut off where the image ends. EINVAL when it
     /// begins behind that.
-    pub(crate) fn place(&self, offset: u64, length: u64) -> Result<(u64, u64), Errno> {
+    pub(crate) fn image_range(&self, offset: u64, length: u64) -> Result<(u64, u64), Errno> {
         let start = self.data_offset();
         let size = self.0.header.borrow().size_at(self.snap())?.saturating_sub(start);
         if offset > size || (offset == size && length > 0) {
@@ -57,7 +57,7 @@ impl<R: Host> Image<R> {
     /// Reads a range, cut off where the image ends. Gives the pieces in order, and the length that was read.
     pub async fn read_pieces(&self, offset: u64, length: u64) -> Result<(Vec<Piece>, u64), Errno> {
         let _pass = self.reading().await?;
-        let (offset, length) = self.place(offset, length)?;
+        let (offset, length) = self.image_range(offset, length)?;
         self.touch(false);
         let pieces = match self.volume() {
             None => self.pieces_of(offset, length).await?,

@@ -3,8 +3,8 @@
 //! The parts work on it, and it knows none of them: `image` opens it and follows its header, `lock` has the
 //! exclusive lock, `object_map` the map, `read` and `write` the bytes, `snaps` the snapshots.
 
+use crate::dirty::Cache;
 use crate::header::Header;
-use crate::held::Cache;
 use crate::migration::spec::Spec;
 use crate::notify::RequestId;
 use crate::settings::Settings;
@@ -105,7 +105,7 @@ pub(crate) struct Inner<R: Host> {
     pub owner: Ownership,
     pub map: ObjectMap,
     /// Somebody said something about the lock, or the header.
-    pub news: Signal,
+    pub changed: Signal,
     /// Changes of the header that were announced, or may have been missed.
     pub updates: Cell<u64>,
     pub closed: Cell<bool>,

@@ -298,13 +298,13 @@ mod tests {
             records.push(Record::read(Version::Two, from).unwrap());
             written.extend_from_slice(&records[records.len() - 1].write(Version::Two));
         }
-        let wanted = [
+        let expected = [
             Record::To("s1".into()),
             Record::Protected(false),
             Record::Size(9_000_000),
             Record::Write(0, 4 << 20),
         ];
-        assert_eq!(records, wanted);
+        assert_eq!(records, expected);
         assert_eq!(written, EXPORTED);
     }
 

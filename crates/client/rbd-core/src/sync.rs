@@ -23,9 +23,9 @@ impl Signal {
         let waiting = self.0.take();
         waiting.into_iter().for_each(Waker::wake);
     }
-    /// Waits until `look` finds what it looks for.
-    pub async fn until<T>(&self, mut look: impl FnMut() -> Option<T>) -> T {
-        poll_fn(|cx| match look() {
+    /// Waits until `poll` finds what it looks for.
+    pub async fn until<T>(&self, mut poll: impl FnMut() -> Option<T>) -> T {
+        poll_fn(|cx| match poll() {
             Some(found) => Poll::Ready(found),
             None => {
                 self.0.borrow_mut().push(cx.waker().clone());
@@ -84,14 +84,14 @@ impl Gate {
     pub async fn enter_alone(&self) -> Alone<'_> {
         self.wanting.set(self.wanting.get() + 1);
         let _wanting = Wanting(self);
-        let look = || {
+        let poll = || {
             let is_empty = !self.alone.get() && self.inside.get() == 0;
             is_empty.then(|| {
                 self.alone.set(true);
                 Alone(self)
             })
         };
-        self.changed.until(look).await
+        self.changed.until(poll).await
     }
 }
 impl Drop for Pass<'_> {
@@ -142,8 +142,8 @@ impl Flights {
     /// Waits for all that began before.
     pub async fn land(&self) {
         let next = self.next.get();
-        let look = || self.flying.borrow().first().is_none_or(|first| *first >= next).then_some(());
-        self.landed.until(look).await;
+        let poll = || self.flying.borrow().first().is_none_or(|first| *first >= next).then_some(());
+        self.landed.until(poll).await;
     }
 }
 impl Drop for Flight<'_> {
@@ -364,9 +364,9 @@ mod tests {
                 if left == 0 { Poll::Ready(Ok(i)) } else { Poll::Pending }
             })
         };
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         let tell = |i| {
-            told.push(i);
+            reported.push(i);
             if i == 7 { Err(Errno::EIO) } else { Ok(()) }
         };
         let mut all = Box::pin(in_order(3, 0..9, work, tell));
@@ -377,7 +377,7 @@ mod tests {
             }
         };
         drop(all);
-        assert_eq!((result, told), (Err(Errno::EIO), (0..8).collect()));
+        assert_eq!((result, reported), (Err(Errno::EIO), (0..8).collect()));
     }
 
     #[test]

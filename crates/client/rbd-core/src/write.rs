@@ -137,7 +137,7 @@ impl<R: Host> Image<R> {
         let _flight = self.0.flights.begin();
         let _pass = self.writing().await.map_err(plain)?;
         let length = bytes.len() as u64;
-        let (offset, there) = self.place(offset, length).map_err(plain)?;
+        let (offset, there) = self.image_range(offset, length).map_err(plain)?;
         if there < length {
             return Err(plain(Errno::EINVAL));
         }
@@ -153,8 +153,9 @@ impl<R: Host> Image<R> {
             self.copy_up(x.object).await.map_err(plain)?;
         }
         let (object, at) = (self.object_name(x.object), x.offset);
-        let ask = self.0.data.borrow().request(object, Op::write().cmp_ext(at, expected).write_at(at, bytes));
-        match self.rados().ask(ask).await.result {
+        let request =
+            self.0.data.borrow().request(object, Op::write().cmp_ext(at, expected).write_at(at, bytes));
+        match self.rados().ask(request).await.result {
             r if r <= -4095 => Err((Errno::EILSEQ, u64::from((-4095 - r).unsigned_abs()))),
             r if r < 0 => Err(plain(Errno::new(-r))),
             _ => Ok(()),
@@ -171,7 +172,7 @@ impl<R: Host> Image<R> {
     ) -> Result<(), Errno> {
         let _flight = self.0.flights.begin();
         let _pass = self.writing().await?;
-        let (offset, length) = self.place(offset, length)?;
+        let (offset, length) = self.image_range(offset, length)?;
         self.touch(true);
         let layout = self.0.header.borrow().layout;
         match layout.piece(offset, length) {
@@ -184,8 +185,8 @@ impl<R: Host> Image<R> {
         names::data(&self.0.header.borrow().prefix, object)
     }
     pub(crate) async fn change_object(&self, object: u64, op: Op) -> Result<(), Errno> {
-        let ask = self.0.data.borrow().request(self.object_name(object), op);
-        self.rados().ask(ask).await.checked().map(drop)
+        let request = self.0.data.borrow().request(self.object_name(object), op);
+        self.rados().ask(request).await.checked().map(drop)
     }
 
     /// Changes one object that exists afterwards.
@@ -234,9 +235,9 @@ impl<R: Host> Image<R> {
         }
         // The snapshots shall have the bytes, too: so they are written as if there was no snapshot yet.
         self.mark_in_snaps(object).await?;
-        let mut ask = self.0.data.borrow().request(self.object_name(object), copy);
-        ask.snapc = SnapContext::default();
-        self.rados().ask(ask).await.checked()?;
+        let mut request = self.0.data.borrow().request(self.object_name(object), copy);
+        request.snapc = SnapContext::default();
+        self.rados().ask(request).await.checked()?;
         if op.ops.is_empty() { Ok(()) } else { self.change_object(object, op).await }
     }
 

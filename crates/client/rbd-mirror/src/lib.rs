@@ -8,7 +8,7 @@ mod pool;
 
 use anyhow::Context;
 use monc::Service;
-use pool::{Board, Job};
+use pool::{Job, StatusByPool};
 use rados::{Conf, Local, Pool, Rados};
 use rbd::mirror::{PoolMode, pool as records};
 use serde_json::json;
@@ -62,7 +62,7 @@ impl Args {
 }
 
 /// Tells the manager what stock's `rbd mirror pool status` asks it.
-async fn report(conf: Conf, id: String, instance: u64, board: Board, leaves: Rc<Notify>) {
+async fn report(conf: Conf, id: String, instance: u64, board: StatusByPool, leaves: Rc<Notify>) {
     let (mut metadata, daemon) = (runtime::host::metadata(), instance.to_string());
     metadata.extend([("id".into(), id), ("instance_id".into(), daemon.clone())]);
     let service = || Service {
@@ -72,8 +72,8 @@ async fn report(conf: Conf, id: String, instance: u64, board: Board, leaves: Rc<
         status: [("json".into(), json!(*board.borrow()).to_string())].into(),
     };
     loop {
-        if let Ok(teller) = conf.teller().await
-            && teller.report(service, &leaves).await
+        if let Ok(tell_client) = conf.teller().await
+            && tell_client.report(service, &leaves).await
         {
             return;
         }
@@ -81,7 +81,7 @@ async fn report(conf: Conf, id: String, instance: u64, board: Board, leaves: Rc<
     }
 }
 
-async fn is_wanted(local: &Local, id: PoolId) -> bool {
+async fn is_mirrored(local: &Local, id: PoolId) -> bool {
     let pool = Pool::new(local.clone(), id);
     records::mode(&pool).await.is_ok_and(|mode| mode != PoolMode::Disabled)
 }
@@ -94,7 +94,7 @@ async fn follow_pools(local: &Local, job: &Job, tasks: &mut BTreeMap<PoolId, Joi
         let map = local.map();
         for (id, _) in map.pools.iter().filter(|(_, pool)| !pool.is_erasure()) {
             // A pool that is down must not hold up the others.
-            if !tasks.contains_key(id) && timeout(job.interval, is_wanted(local, *id)).await == Ok(true) {
+            if !tasks.contains_key(id) && timeout(job.interval, is_mirrored(local, *id)).await == Ok(true) {
                 tasks.insert(*id, spawn_local(pool::serve(job.clone(), *id)));
             }
         }
@@ -118,7 +118,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let limit =
         conf.get("rbd_mirror_concurrent_image_syncs").and_then(|text| text.parse().ok()).unwrap_or(1usize);
     let (stop, stopping) = tokio::sync::watch::channel(false);
-    let (board, leaves, mut tasks) = (Board::default(), Rc::new(Notify::new()), BTreeMap::new());
+    let (board, leaves, mut tasks) = (StatusByPool::default(), Rc::new(Notify::new()), BTreeMap::new());
     let reporter =
         spawn_local(report(conf.clone(), args.id, local.global_id(), board.clone(), leaves.clone()));
     let slots = Rc::new(Semaphore::new(limit.clamp(1, 1024)));

@@ -20,12 +20,12 @@ use types::{PoolId, SnapId};
 /// In intervals: an image is looked at so often even if the peer has no new snapshot.
 const RECHECK: u32 = 6;
 /// Images of a pool that are looked at at a time.
-const LOOKS: usize = 16;
+const CONCURRENT_CHECKS: usize = 16;
 /// Of the images in error, so many are named to the manager.
 const CALLOUTS_MAX: usize = 10;
 
 /// What the daemon tells the manager, by pools' ids.
-pub type Board = Rc<RefCell<BTreeMap<String, Value>>>;
+pub type StatusByPool = Rc<RefCell<BTreeMap<String, Value>>>;
 
 /// What all pools share.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub struct Job {
     pub interval: Duration,
     /// One for each image that is worked on.
     pub slots: Rc<Semaphore>,
-    pub board: Board,
+    pub board: StatusByPool,
     pub stopping: watch::Receiver<bool>,
 }
 
@@ -53,9 +53,9 @@ struct Session<'a> {
     job: &'a Job,
     link: Link<Local>,
     images: RefCell<BTreeMap<Key, Tracked>>,
-    looks: Semaphore,
+    check_permits: Semaphore,
     /// One of the pools has news.
-    news: Rc<Notify>,
+    changed: Rc<Notify>,
 }
 
 fn callout(text: String) -> Value {
@@ -66,8 +66,8 @@ fn post(job: &Job, pool: &Pool<Local>, leads: bool, callouts: Vec<Value>) {
     let callouts: BTreeMap<String, Value> = (1..).map(|id: u32| id.to_string()).zip(callouts).collect();
     let (name, instance) =
         (pool.rados.map().pool_name(pool.id).map(str::to_owned), pool.rados.global_id().to_string());
-    let said = json!({"name": name, "instance_id": instance, "leader": leads, "callouts": callouts});
-    job.board.borrow_mut().insert(pool.id.0.to_string(), said);
+    let status = json!({"name": name, "instance_id": instance, "leader": leads, "callouts": callouts});
+    job.board.borrow_mut().insert(pool.id.0.to_string(), status);
 }
 
 /// The peer that the pool copies from, with its login.
@@ -91,9 +91,13 @@ impl Session<'_> {
                 loop {
                     sleep(self.job.interval).await;
                     let (done, all) = progress.get();
-                    let said = json!({"replay_state": "syncing", "syncing_percent": done * 100 / all.max(1)});
+                    let status =
+                        json!({"replay_state": "syncing", "syncing_percent": done * 100 / all.max(1)});
                     let _ = link
-                        .publish(global, &Report::unsettled(Replay::Replaying, format!("replaying, {said}")))
+                        .publish(
+                            global,
+                            &Report::unsettled(Replay::Replaying, format!("replaying, {status}")),
+                        )
                         .await;
                 }
             };
@@ -110,16 +114,16 @@ impl Session<'_> {
         }
     }
 
-    async fn look(&self, key: Key, remote_id: Option<String>) {
-        let (link, permit) = (self.link.in_namespace(&key.0), self.looks.acquire().await);
+    async fn check_image(&self, key: Key, remote_id: Option<String>) {
+        let (link, permit) = (self.link.in_namespace(&key.0), self.check_permits.acquire().await);
         let version = match remote_id {
             Some(id) => link.remote_version(&id).await.ok(),
             None => None,
         };
         drop(permit);
         let last = self.images.borrow().get(&key).and_then(|image| image.last.clone());
-        let holds = |(report, seen, at): &(Report, _, Instant)| {
-            report.is_settled && *seen == version && at.elapsed() < self.job.interval * RECHECK
+        let holds = |(report, last_version, at): &(Report, _, Instant)| {
+            report.is_settled && *last_version == version && at.elapsed() < self.job.interval * RECHECK
         };
         let mut now = last.clone();
         if !last.as_ref().is_some_and(holds) {
@@ -150,12 +154,12 @@ impl Session<'_> {
     /// Daemons show that they live by watching the records at both sites.
     async fn attend(&self, namespace: &str) -> Result<LocalBoxFuture<'_, Errno>, Errno> {
         let link = self.link.in_namespace(namespace);
-        let here = Presence::begin(&link.local, names::MIRRORING).await?;
+        let presence = Presence::begin(&link.local, names::MIRRORING).await?;
         let there = Presence::begin(&link.remote, names::MIRRORING).await?;
         Ok(Box::pin(async move {
-            let heard = || self.news.notify_one();
+            let heard = || self.changed.notify_one();
             tokio::select! {
-                cause = here.listen(heard) => cause,
+                cause = presence.listen(heard) => cause,
                 cause = there.listen(heard) => cause,
             }
         }))
@@ -166,9 +170,9 @@ impl Session<'_> {
         let mut all = BTreeMap::new();
         for name in namespaces {
             let link = self.link.in_namespace(name);
-            let (here, there) = (records::images(&link.local).await?, records::images(&link.remote).await?);
-            all.extend(here.into_values().map(|global| ((name.clone(), global), None)));
-            all.extend(there.into_iter().map(|(id, global)| ((name.clone(), global), Some(id))));
+            let (local, remote) = (records::images(&link.local).await?, records::images(&link.remote).await?);
+            all.extend(local.into_values().map(|global| ((name.clone(), global), None)));
+            all.extend(remote.into_iter().map(|(id, global)| ((name.clone(), global), Some(id))));
         }
         Ok(all)
     }
@@ -199,11 +203,11 @@ impl Session<'_> {
                         &mut self.images.borrow_mut().entry(key.clone()).or_default().is_running,
                         true,
                     ) {
-                        drop(sender.send(self.look(key, remote_id)));
+                        drop(sender.send(self.check_image(key, remote_id)));
                     }
                 }
                 post(self.job, &self.link.local, true, self.callouts());
-                if timeout(self.job.interval, self.news.notified()).await.is_ok() {
+                if timeout(self.job.interval, self.changed.notified()).await.is_ok() {
                     let mut images = self.images.borrow_mut();
                     images
                         .values_mut()
@@ -213,8 +217,8 @@ impl Session<'_> {
             }
             Ok::<(), Errno>(())
         };
-        let looks =
-            futures_util::stream::poll_fn(|cx| begun.poll_recv(cx)).for_each_concurrent(None, |look| look);
+        let checks =
+            futures_util::stream::poll_fn(|cx| begun.poll_recv(cx)).for_each_concurrent(None, |poll| poll);
         let removals = async {
             loop {
                 for name in &namespaces {
@@ -228,7 +232,7 @@ impl Session<'_> {
         tokio::select! {
             ended = rounds => ended.context("a site does not answer"),
             Some(cause) = watches.next() => Err(anyhow!("a site has dropped this daemon: {cause}")),
-            () = looks => Ok(()),
+            () = checks => Ok(()),
             never = removals => never,
         }
     }
@@ -261,8 +265,8 @@ async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Re
                 job,
                 link,
                 images: RefCell::default(),
-                looks: Semaphore::new(LOOKS),
-                news: Rc::default(),
+                check_permits: Semaphore::new(CONCURRENT_CHECKS),
+                changed: Rc::default(),
             };
             return session.run(peer).await.with_context(|| format!("peer {name}")).map(|()| true);
         }

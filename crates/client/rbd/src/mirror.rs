@@ -8,7 +8,7 @@ use std::time::Duration;
 /// A peer that is silent for so many seconds counts as lost.
 const PEER_SECONDS: &str = "30";
 /// A promotion waits so long for a peer, which may have been switched off after its demotion.
-const PEER_PATIENCE: Duration = Duration::from_secs(10);
+const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The peer's pool with the name of `local`. Without attributes, its site's name is that of a `NAME.conf`.
 pub async fn connect(
@@ -54,5 +54,5 @@ pub async fn reach_peer(local: &Pool<Local>) -> Option<Pool<Local>> {
         let remote = connect(local, &peer.site, &peer.client, &attributes).await.ok()?;
         Some(remote.in_namespace(local.nspace.clone()))
     };
-    within(local.rados.sleep(PEER_PATIENCE), reach).await?
+    within(local.rados.sleep(PEER_TIMEOUT), reach).await?
 }

@@ -148,7 +148,7 @@ impl<T: Parse> Parse for Rest<T> {
         T::parse(&reader.rest(), reader.minor())
     }
     fn accepted(_: &str, minor: Minor) -> Vec<Property> {
-        vec![Property::others(T::schema(minor)["additionalProperties"].take())]
+        vec![Property::additional(T::schema(minor)["additionalProperties"].take())]
     }
 }
 
@@ -219,8 +219,9 @@ impl<T: Render> Render for Flatten<T> {
     }
     fn properties(_: &str, minor: Minor) -> Vec<Property> {
         let mut object = T::schema(minor);
-        let others = Some(object["additionalProperties"].take()).filter(|others| *others != false);
-        Property::all_of(&object).into_iter().chain(others.map(Property::others)).collect()
+        let additional =
+            Some(object["additionalProperties"].take()).filter(|additional| *additional != false);
+        Property::all_of(&object).into_iter().chain(additional.map(Property::additional)).collect()
     }
 }
 impl<T: Record + Parse> Parse for Flatten<T> {

@@ -94,10 +94,10 @@ impl<'a> Reader<'a> {
 /// The schema of an object.
 pub fn schema(properties: impl IntoIterator<Item = Property>, extent: Extent) -> Json {
     let (mut schemas, mut required) = (Object::new(), Vec::new());
-    let mut others = Json::Bool(extent == Extent::Open);
+    let mut additional = Json::Bool(extent == Extent::Open);
     for Property { name, schema, is_required } in properties {
-        if name == Property::OTHERS {
-            others = schema;
+        if name == Property::ADDITIONAL {
+            additional = schema;
             continue;
         }
         if is_required && !required.contains(&name) {
@@ -105,10 +105,10 @@ pub fn schema(properties: impl IntoIterator<Item = Property>, extent: Extent) ->
         }
         schemas.insert(name, schema);
     }
-    json!({"type": "object", "properties": schemas, "required": required, "additionalProperties": others})
+    json!({"type": "object", "properties": schemas, "required": required, "additionalProperties": additional})
 }
 
 /// The schema of one of these words.
-pub fn enum_schema(words: &[&str]) -> Json {
-    json!({"type": "string", "enum": words})
+pub fn enum_schema(values: &[&str]) -> Json {
+    json!({"type": "string", "enum": values})
 }

@@ -67,7 +67,7 @@ pub struct Property {
 
 impl Property {
     /// The name that stands for all fields without a property of their own.
-    pub(crate) const OTHERS: &str = "*";
+    pub(crate) const ADDITIONAL: &str = "*";
 
     /// Those of an object's schema.
     pub(crate) fn all_of(object: &Json) -> Vec<Property> {
@@ -79,8 +79,8 @@ impl Property {
         object["properties"].as_object().into_iter().flatten().map(property).collect()
     }
     /// All other fields, with this schema.
-    pub(crate) fn others(schema: Json) -> Property {
-        Property { name: Property::OTHERS.to_owned(), schema, is_required: false }
+    pub(crate) fn additional(schema: Json) -> Property {
+        Property { name: Property::ADDITIONAL.to_owned(), schema, is_required: false }
     }
 }
 
@@ -126,8 +126,8 @@ impl Invalid {
         Invalid::because(json, &format!("is not of type '{expected}'"))
     }
     /// The value is none of these words.
-    pub fn not_one_of(json: &Json, words: &[&str]) -> Invalid {
-        Invalid::because(json, &format!("is not one of {}", repr(&words.into())))
+    pub fn not_one_of(json: &Json, values: &[&str]) -> Invalid {
+        Invalid::because(json, &format!("is not one of {}", repr(&values.into())))
     }
     /// Names the field, unless an inner one is named already.
     pub fn within(self, field: &str) -> Invalid {

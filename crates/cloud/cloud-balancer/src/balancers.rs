@@ -1,6 +1,6 @@
 //! Load balancers: an address, with its port.
 
-use crate::kind::{Kind, children, invalid, missing, of_path};
+use crate::kind::{ResourceKind, children, invalid, missing, of_path};
 use crate::resource::{self, Answer, conclude, ids, set_common, store};
 use crate::status::{Statuses, summary};
 use crate::{about, listeners, policy, pools};
@@ -14,7 +14,7 @@ use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 use levels::CloudLevel;
 
-impl Kind for Balancer {
+impl ResourceKind for Balancer {
     type View = api::Balancer;
     const TITLE: &str = "Load Balancer";
     const QUOTA: &str = "load_balancer";
@@ -59,13 +59,13 @@ fn port(
     owner: (&str, &str),
     new: &api::NewBalancer,
 ) -> Result<Port, Fault> {
-    let place = (new.vip_network_id.as_deref(), new.vip_subnet_id.as_deref());
+    let network_and_subnet = (new.vip_network_id.as_deref(), new.vip_subnet_id.as_deref());
     let port = match &new.vip_port_id {
         Some(id) => balancer_ports::borrow(ctx, state, owner, id),
-        None if place == (None, None) => {
+        None if network_and_subnet == (None, None) => {
             Err(invalid("VIP must contain one of: vip_port_id, vip_network_id, vip_subnet_id."))
         }
-        None => balancer_ports::find_subnet(ctx, state, place, new.vip_address)
+        None => balancer_ports::find_subnet(ctx, state, network_and_subnet, new.vip_address)
             .and_then(|subnet| balancer_ports::create(ctx, state, owner, &subnet, new.vip_address)),
     };
     port.map_err(|fault| if fault.status == 404 { invalid(fault.message) } else { fault })

@@ -1,21 +1,21 @@
 //! What a host gets of its balancers, and what it reports of them.
 
-use crate::kind::{Kind, parts as rows};
+use crate::kind::{ResourceKind, parts as rows};
 use cloud_state::balancer::{self as stored, Observed, Placement, PlacementsBy, Tables};
 use cloud_state::feed::{Topic, digest};
 use cloud_state::network::{Port, RetiredPort, RetiredPortsBy};
-use cloud_state::{Here, State};
+use cloud_state::{LocalState, State};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use host_state::sync::{Has, Part};
 use hostnet_core::balancer::{Balancer, Interface, Item, Report};
-use hostnet_core::plan::{Leg, Way};
+use hostnet_core::plan::{Route, RouterInterface};
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 
 /// Characters of a fault.
 const FAULT_MAX: usize = 255;
 
-fn items<T: Kind>(all: &Tables, balancer: Option<&str>) -> Vec<Item<T>> {
+fn items<T: ResourceKind>(all: &Tables, balancer: Option<&str>) -> Vec<Item<T>> {
     let up = balancer.into_iter().flat_map(|id| rows::<T>(all, id)).filter(|row| row.is_up);
     up.map(|row| Item { id: row.id.clone(), parent: row.parent.clone(), settings: row.settings.clone() })
         .collect()
@@ -30,18 +30,20 @@ fn interface(state: &State, balancer: &str, port: &Port, is_first: bool) -> Inte
         if let Some(via) = subnet.gateway {
             let any =
                 if via.is_ipv6() { IpAddr::V6(Ipv6Addr::UNSPECIFIED) } else { Ipv4Addr::UNSPECIFIED.into() };
-            routes.extend(IpNet::new(any, 0).ok().filter(|_| is_first).map(|to| Way { to, via }));
+            routes.extend(IpNet::new(any, 0).ok().filter(|_| is_first).map(|to| Route { to, via }));
             let members = rows::<stored::Member>(&state.balancer, balancer).map(|row| &row.settings);
             let own = members.filter(|member| !is_first && member.subnet.as_ref() == Some(&subnet.id));
             let addresses = own.flat_map(|member| [member.address].into_iter().chain(member.monitor_address));
             let beyond = addresses.filter(|to| to.is_ipv6() == via.is_ipv6() && !subnet.cidr.contains(to));
-            routes.extend(beyond.map(|to| Way { to: to.into(), via }));
+            routes.extend(beyond.map(|to| Route { to: to.into(), via }));
         }
-        let ways = subnet.ways.iter().filter(|way| is_first || way.destination.prefix_len() > 0);
-        routes.extend(ways.map(|way| Way { to: way.destination, via: way.nexthop }));
+        let host_routes =
+            subnet.host_routes.iter().filter(|route| is_first || route.destination.prefix_len() > 0);
+        routes.extend(host_routes.map(|route| Route { to: route.destination, via: route.nexthop }));
     }
-    let leg = Leg { port: port.id.clone(), network: port.network.clone(), mac: port.mac.clone(), ips };
-    Interface { leg, routes }
+    let endpoint =
+        RouterInterface { port: port.id.clone(), network: port.network.clone(), mac: port.mac.clone(), ips };
+    Interface { endpoint, routes }
 }
 
 fn ports<'s>(state: &'s State, placement: &'s Placement) -> impl Iterator<Item = &'s Port> {
@@ -96,7 +98,7 @@ fn deleted(state: &State, host: &str) -> Vec<Balancer> {
 }
 
 /// A host's balancers. Only those that it lacks are read in full.
-pub fn parts(here: &Here, state: &State, host: &str, has: Has<'_>) -> Vec<Part<Balancer>> {
+pub fn parts(local: &LocalState, state: &State, host: &str, has: Has<'_>) -> Vec<Part<Balancer>> {
     // Its balancers are about to move, so a host that has closed itself must not start them again.
     if state.compute.is_fencing(host) {
         return Vec::new();
@@ -106,7 +108,7 @@ pub fn parts(here: &Here, state: &State, host: &str, has: Has<'_>) -> Vec<Part<B
         let networks: Vec<_> =
             ports(state, placement).map(|port| Topic::Network(&port.network).id()).collect();
         let generation =
-            digest(&("balancer", &placement.id, placement.revision, here.generations.of(&networks)));
+            digest(&("balancer", &placement.id, placement.revision, local.generations.of(&networks)));
         Part::new(generation, has, || desired(state, placement))
     };
     let placed = state.balancer.placements.by(PlacementsBy::Host(host)).map(part);
@@ -153,7 +155,7 @@ fn free_retired_ports(state: &mut State, host: &str, balancer: &str, report: &Re
 }
 
 /// Takes a host's reports. A withdrawn balancer that it has removed goes to its next host.
-pub fn hear(state: &mut State, host: &str, reports: &BTreeMap<String, Report>) {
+pub fn handle_reports(state: &mut State, host: &str, reports: &BTreeMap<String, Report>) {
     for (id, report) in reports {
         free_retired_ports(state, host, id, report);
 

@@ -1,4 +1,4 @@
-//! [`Kind`]: what balancers and all their parts have in common, and how one is found and shown.
+//! [`ResourceKind`]: what balancers and all their parts have in common, and how one is found and shown.
 
 use crate::status::Statuses;
 use cloud_api::Json;
@@ -12,7 +12,7 @@ use http_core::Fault;
 use std::collections::BTreeSet;
 
 /// One kind of resource.
-pub trait Kind: Settings + 'static {
+pub trait ResourceKind: Settings + 'static {
     /// Its form in responses.
     type View: network::Resource;
     /// Its name in messages.
@@ -32,30 +32,30 @@ pub fn invalid(detail: impl AsRef<str>) -> Fault {
     Fault::bad_request(format!("Validation failure: {}", detail.as_ref()))
 }
 
-pub fn children<'t, T: Kind>(all: &'t Tables, parent: &str) -> Rows<'t, Resource<T>> {
+pub fn children<'t, T: ResourceKind>(all: &'t Tables, parent: &str) -> Rows<'t, Resource<T>> {
     T::table(all).by(By::Parent(parent))
 }
 
-pub fn parts<'t, T: Kind>(all: &'t Tables, balancer: &str) -> Rows<'t, Resource<T>> {
+pub fn parts<'t, T: ResourceKind>(all: &'t Tables, balancer: &str) -> Rows<'t, Resource<T>> {
     T::table(all).by(By::Balancer(balancer))
 }
 
-pub fn missing<T: Kind>(id: &str) -> Fault {
+pub fn missing<T: ResourceKind>(id: &str) -> Fault {
     Fault::not_found(format!("{} {id} not found.", T::TITLE))
 }
 
 /// Whoever calls it has checked the caller's rights.
-pub fn find<T: Kind>(state: &State, id: &str) -> Result<Resource<T>, Fault> {
+pub fn find<T: ResourceKind>(state: &State, id: &str) -> Result<Resource<T>, Fault> {
     T::table(&state.balancer).get(id).cloned().ok_or_else(|| missing::<T>(id))
 }
 
 /// The one in the path.
-pub fn of_path<T: Kind>(ctx: &Ctx<'_>, state: &State) -> Result<Resource<T>, Fault> {
+pub fn of_path<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Resource<T>, Fault> {
     let (row, parent) = (find::<T>(state, ctx.param("id"))?, ctx.param("parent"));
     if parent.is_empty() || row.parent == parent { Ok(row) } else { Err(missing::<T>(&row.id)) }
 }
 
-pub fn render<T: Kind>(ctx: &Ctx<'_>, state: &State, row: &Resource<T>) -> Json {
+pub fn render<T: ResourceKind>(ctx: &Ctx<'_>, state: &State, row: &Resource<T>) -> Json {
     let standard = Standard {
         status: Statuses::of(state, &row.balancer).status(row),
         description: row.description.clone(),

@@ -1,6 +1,6 @@
 //! L7 policies: what an HTTP listener does with the requests that match some rules.
 
-use crate::kind::{Kind, children, find, invalid, of_path};
+use crate::kind::{ResourceKind, children, find, invalid, of_path};
 use crate::resource::{self, Answer, conclude, ids, narrow, of_body, required, set_common, store};
 use crate::{l7_rules, pools, tree};
 use cloud_api::NoContent;
@@ -20,7 +20,7 @@ fn split(action: &Action) -> (ActionType, Option<&String>, Option<u16>) {
     }
 }
 
-impl Kind for Policy {
+impl ResourceKind for Policy {
     type View = api::Policy;
     const TITLE: &str = "L7Policy";
     const QUOTA: &str = "l7policy";

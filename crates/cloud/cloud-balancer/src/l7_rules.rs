@@ -1,6 +1,6 @@
 //! L7 rules: tests of a request. A policy applies if all its rules match.
 
-use crate::kind::{Kind, find, invalid, of_path};
+use crate::kind::{ResourceKind, find, invalid, of_path};
 use crate::resource::{self, Answer, conclude, required, set, set_common, store};
 use cloud_api::balancer as api;
 use cloud_state::balancer::{By, Policy, Resource, Rule};
@@ -8,7 +8,7 @@ use cloud_state::{Ctx, State};
 use hostnet_core::balancer::settings::{Comparison, RuleType, is_token};
 use http_core::Fault;
 
-impl Kind for Rule {
+impl ResourceKind for Rule {
     type View = api::Rule;
     const TITLE: &str = "L7Rule";
     const QUOTA: &str = "l7rule";

@@ -28,7 +28,7 @@ mod routes;
 mod status;
 mod tree;
 
-pub use hosts::{hear, parts};
+pub use hosts::{handle_reports, parts};
 
 use cloud_state::Service;
 use cloud_state::service::{no_jobs, none_finished};

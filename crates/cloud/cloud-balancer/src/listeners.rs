@@ -1,6 +1,6 @@
 //! Listeners: a port of a balancer's address.
 
-use crate::kind::{Kind, children, find, invalid, of_path, pools_of};
+use crate::kind::{ResourceKind, children, find, invalid, of_path, pools_of};
 use crate::resource::{self, Answer, conclude, ids, of_body, set, set_common, set_number, store};
 use crate::status::{Statuses, summary};
 use crate::{l7_policies, pools, tree};
@@ -14,7 +14,7 @@ use http_core::Fault;
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 
-impl Kind for Listener {
+impl ResourceKind for Listener {
     type View = api::Listener;
     const TITLE: &str = "Listener";
     const QUOTA: &str = "listener";
@@ -65,7 +65,7 @@ fn cidr(text: String) -> Result<IpNet, Fault> {
 }
 
 fn header((name, is_on): (String, bool)) -> Result<(ForwardedHeader, bool), Fault> {
-    let known = ForwardedHeader::ALL.iter().find(|(_, word)| *word == name);
+    let known = ForwardedHeader::ALL.iter().find(|(_, header_name)| *header_name == name);
     known
         .map(|(header, _)| (*header, is_on))
         .ok_or_else(|| invalid(format!("'{name}' cannot be in insert_headers.")))

@@ -1,6 +1,6 @@
 //! Lists. As in Octavia, each field of a resource is a filter and a sort key, and the oldest comes first.
 
-use crate::kind::{Kind, find, render};
+use crate::kind::{ResourceKind, find, render};
 use crate::policy::{self, READ, READ_GLOBAL};
 use cloud_api::network::{Page, Resource as View};
 use cloud_api::{Json, Success, Wire};
@@ -16,13 +16,13 @@ pub const PAGE_MAX: usize = 1000;
 const CONTROLS: [&str; 6] = ["limit", "marker", "sort", "sort_key", "sort_dir", "fields"];
 const OF_BALANCER: [&str; 2] = ["loadbalancer_id", "load_balancer_id"];
 
-fn words(ctx: &Ctx<'_>, key: &str) -> Vec<String> {
+fn query_values(ctx: &Ctx<'_>, key: &str) -> Vec<String> {
     ctx.request.query_all(key).iter().flat_map(|list| list.split(',')).map(str::to_owned).collect()
 }
 
 /// The fields that the client has selected; none for all.
 pub fn fields(ctx: &Ctx<'_>) -> Vec<String> {
-    words(ctx, "fields")
+    query_values(ctx, "fields")
 }
 
 pub fn selected(fields: &[String], mut json: Json) -> Json {
@@ -44,9 +44,9 @@ pub fn page<V: View>(ctx: &Ctx<'_>, cut: Cut<Json>, marker: &str) -> Success<Pag
 /// Sort keys, each with true for ascending.
 fn order(ctx: &Ctx<'_>, known: &Json) -> Result<Vec<(String, bool)>, Fault> {
     let direction = ctx.request.query("sort_dir").unwrap_or_else(|| "asc".to_owned());
-    let mut keys = [words(ctx, "sort"), words(ctx, "sort_key")].concat();
+    let mut keys = [query_values(ctx, "sort"), query_values(ctx, "sort_key")].concat();
     keys.extend((keys.is_empty() && direction != "asc").then(|| "created_at".to_owned()));
-    let one = |word: &String| match word.split_once(':').unwrap_or((word, &direction)) {
+    let one = |key: &String| match key.split_once(':').unwrap_or((key, &direction)) {
         (key, _) if known.get(key).is_none() => {
             Err(Fault::bad_request(format!("Sort key '{key}' is invalid.")))
         }
@@ -79,7 +79,11 @@ fn filters(ctx: &Ctx<'_>, known: &Json) -> Result<Vec<(String, String)>, Fault> 
     ctx.request.queries().filter(|(key, _)| !is_special(key)).map(filter).collect()
 }
 
-fn of_rows<T: Kind>(ctx: &Ctx<'_>, state: &State, key: By<'_>) -> Result<Success<Page<T::View>>, Halt> {
+fn of_rows<T: ResourceKind>(
+    ctx: &Ctx<'_>,
+    state: &State,
+    key: By<'_>,
+) -> Result<Success<Page<T::View>>, Halt> {
     let (table, known) = (T::table(&state.balancer), T::View::schema(0)["properties"].take());
     let (order, filters, tags) = (order(ctx, &known)?, filters(ctx, &known)?, TagFilter::of(ctx.request));
     let paging = Paging::of(ctx.request, PAGE_MAX)?;
@@ -121,7 +125,7 @@ fn of_rows<T: Kind>(ctx: &Ctx<'_>, state: &State, key: By<'_>) -> Result<Success
 }
 
 /// Those of the project in the query, else the caller's. An administrator gets those of all projects.
-pub fn list<T: Kind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<T::View>>, Halt> {
+pub fn list<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<T::View>>, Halt> {
     let named = ctx.request.query("project_id").or_else(|| ctx.request.query("tenant_id"));
     if named.is_none() && policy::allows(ctx, READ_GLOBAL, "") {
         return of_rows::<T>(ctx, state, By::All);
@@ -132,6 +136,9 @@ pub fn list<T: Kind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<T::Vie
 }
 
 /// Those of the `P` in the path.
-pub fn list_of<P: Kind, T: Kind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<T::View>>, Halt> {
+pub fn list_of<P: ResourceKind, T: ResourceKind>(
+    ctx: &Ctx<'_>,
+    state: &State,
+) -> Result<Success<Page<T::View>>, Halt> {
     of_rows::<T>(ctx, state, By::Parent(&find::<P>(state, ctx.param("parent"))?.id))
 }

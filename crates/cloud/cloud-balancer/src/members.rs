@@ -1,6 +1,6 @@
 //! Members: the addresses and ports that a pool's connections go to.
 
-use crate::kind::{Kind, children, find, invalid, monitor_of, of_path};
+use crate::kind::{ResourceKind, children, find, invalid, monitor_of, of_path};
 use crate::resource::{self, Answer, conclude, narrow, set, set_common, set_number, store};
 use crate::status::Statuses;
 use crate::tree;
@@ -14,7 +14,7 @@ use hostnet_core::balancer::settings::Protocol;
 use http_core::Fault;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl Kind for Member {
+impl ResourceKind for Member {
     type View = api::Member;
     const TITLE: &str = "Member";
     const QUOTA: &str = "member";
@@ -164,10 +164,10 @@ pub fn replace(
     body: api::ReplaceMembers,
 ) -> Result<Accepted, Halt> {
     let pool = find::<Pool>(state, ctx.param("parent"))?;
-    let wanted: BTreeSet<_> = body.members.iter().map(endpoint).collect();
+    let desired: BTreeSet<_> = body.members.iter().map(endpoint).collect();
     let old = children::<Member>(&state.balancer, &pool.id);
     for gone in
-        resource::ids(old.filter(|m| !query.additive_only && !wanted.contains(&m.settings.endpoint())))
+        resource::ids(old.filter(|m| !query.additive_only && !desired.contains(&m.settings.endpoint())))
     {
         state.balancer.members.remove(&gone.id);
     }

@@ -1,6 +1,6 @@
 //! Health monitors: how a balancer's host probes the members of a pool.
 
-use crate::kind::{Kind, invalid, monitor_of, of_path};
+use crate::kind::{ResourceKind, invalid, monitor_of, of_path};
 use crate::resource::{
     self, Answer, conclude, narrow, of_body, required, set, set_common, set_number, store,
 };
@@ -14,7 +14,7 @@ use levels::CloudLevel;
 
 const RETRIES_DOWN: u8 = 3;
 
-impl Kind for Monitor {
+impl ResourceKind for Monitor {
     type View = api::Monitor;
     const TITLE: &str = "Health Monitor";
     const QUOTA: &str = "health_monitor";

@@ -1,6 +1,6 @@
 //! The rules of this service. As in Octavia, another project's resource answers 403.
 
-use crate::kind::Kind;
+use crate::kind::ResourceKind;
 use cloud_state::rights::Grant::{Admin, InProject, SystemReader, Token};
 use cloud_state::rights::{self, Rule, Target};
 use cloud_state::service::May;
@@ -32,13 +32,13 @@ pub fn check(ctx: &Ctx<'_>, rule: Rule, project: &str) -> Result<(), Fault> {
 }
 
 /// The owner of the resource in the path. Without one it is the caller, who then learns that.
-fn owner<T: Kind>(ctx: &Ctx<'_>, state: &State) -> Target {
+fn owner<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Target {
     let id = Some(ctx.param("parent")).filter(|id| !id.is_empty()).unwrap_or(ctx.param("id"));
     of_project(T::table(&state.balancer).get(id).map(|row| row.project.as_str()).or(ctx.caller().project()))
 }
 
 /// For the first resource in the path, which is a `T`.
-pub const fn on<T: Kind>(rule: Rule) -> May {
+pub const fn on<T: ResourceKind>(rule: Rule) -> May {
     May::Rule(rule.0, owner::<T>)
 }
 

@@ -1,6 +1,6 @@
 //! Pools: members, and how one of them is chosen.
 
-use crate::kind::{Kind, children, find, invalid, missing, monitor_of, of_path, parts, pools_of};
+use crate::kind::{ResourceKind, children, find, invalid, missing, monitor_of, of_path, parts, pools_of};
 use crate::resource::{self, Answer, conclude, ids, of_body, required, set_common, store};
 use crate::status::{Statuses, summary};
 use crate::{members, monitors, tree};
@@ -11,7 +11,7 @@ use cloud_state::{Ctx, Halt, State};
 use hostnet_core::balancer::settings::{Action, Algorithm, Persistence, PersistenceType, Protocol, is_token};
 use http_core::Fault;
 
-impl Kind for Pool {
+impl ResourceKind for Pool {
     type View = api::Pool;
     const TITLE: &str = "Pool";
     const QUOTA: &str = "pool";

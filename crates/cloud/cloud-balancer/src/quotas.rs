@@ -1,6 +1,6 @@
 //! How many of each kind a project may have.
 
-use crate::kind::Kind;
+use crate::kind::ResourceKind;
 use crate::{lists, policy};
 use cloud_api::balancer as api;
 use cloud_api::network::{One, Page, Resource as _};
@@ -19,7 +19,7 @@ fn limit(quota: Option<&Quota>, name: &str) -> i64 {
 }
 
 /// Refuses one more.
-pub fn check<T: Kind>(all: &Tables, project: &str) -> Result<(), Fault> {
+pub fn check<T: ResourceKind>(all: &Tables, project: &str) -> Result<(), Fault> {
     let used = T::table(all).totals(By::Project(project)).count;
     match usize::try_from(limit(all.quotas.get(project), T::QUOTA)) {
         Ok(limit) if used >= limit => {

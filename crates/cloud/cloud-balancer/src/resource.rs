@@ -1,12 +1,12 @@
 //! What balancers and all their parts share: making, changing and storing one.
 
-use crate::kind::{Kind, find, invalid, of_path, render};
+use crate::kind::{ResourceKind, find, invalid, of_path, render};
 use crate::{lists, policy, quotas, tree};
 use cloud_api::balancer::{Common, IdOnly};
 use cloud_api::network::One;
 use cloud_api::{NoContent, Response, Success};
 use cloud_state::balancer::{By, Resource};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use http_core::Fault;
 
 pub fn required<T>(name: &str, value: Option<T>) -> Result<T, Fault> {
@@ -35,7 +35,7 @@ pub fn ids<'t, T: 't>(rows: impl Iterator<Item = &'t Resource<T>>) -> Vec<IdOnly
 }
 
 /// The one that a body names, to get a new part.
-pub fn of_body<T: Kind>(
+pub fn of_body<T: ResourceKind>(
     ctx: &Ctx<'_>,
     state: &State,
     name: &str,
@@ -48,7 +48,7 @@ pub fn of_body<T: Kind>(
 
 /// A resource with this id that is not stored yet, as if it were a balancer.
 pub fn blank<T>(ctx: &Ctx<'_>, id: String, project: &str, settings: T) -> Resource<T> {
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     Resource {
         project: project.to_owned(),
         balancer: id.clone(),
@@ -79,7 +79,11 @@ pub fn set_common<T>(row: &mut Resource<T>, common: Common) {
 }
 
 /// Stores a resource if it is new or has changed, and gives its id. [`tree::commit`] must follow.
-pub fn store<T: Kind>(ctx: &Ctx<'_>, state: &mut State, mut row: Resource<T>) -> Result<String, Fault> {
+pub fn store<T: ResourceKind>(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut row: Resource<T>,
+) -> Result<String, Fault> {
     let (all, id) = (&mut state.balancer, row.id.clone());
     let revision = all.placements.get(&row.balancer).map_or(0, |placement| placement.revision) + 1;
     match T::table(all).get(&id) {
@@ -98,22 +102,26 @@ pub fn store<T: Kind>(ctx: &Ctx<'_>, state: &mut State, mut row: Resource<T>) ->
 }
 
 /// The answer to a creation or an update.
-pub type Answer<const STATUS: u16, T> = Result<Response<STATUS, One<<T as Kind>::View>>, Halt>;
+pub type Answer<const STATUS: u16, T> = Result<Response<STATUS, One<<T as ResourceKind>::View>>, Halt>;
 
 /// Ends a change, and shows the resource that it was about.
-pub fn conclude<const STATUS: u16, T: Kind>(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Answer<STATUS, T> {
+pub fn conclude<const STATUS: u16, T: ResourceKind>(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    id: &str,
+) -> Answer<STATUS, T> {
     let row = find::<T>(state, id)?;
     tree::commit(ctx, state, &row.balancer)?;
     Ok(Response::new(render(ctx, state, &row)))
 }
 
-pub fn show<T: Kind>(ctx: &Ctx<'_>, state: &State) -> Answer<200, T> {
+pub fn show<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Answer<200, T> {
     let json = render(ctx, state, &of_path::<T>(ctx, state)?);
     Ok(Success::new(lists::selected(&lists::fields(ctx), json)))
 }
 
 /// For a kind that has no parts, and that nothing refers to.
-pub fn delete<T: Kind>(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+pub fn delete<T: ResourceKind>(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let row = of_path::<T>(ctx, state)?;
     T::table_mut(&mut state.balancer).remove(&row.id);
     tree::commit(ctx, state, &row.balancer)?;

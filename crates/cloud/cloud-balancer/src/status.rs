@@ -1,6 +1,6 @@
 //! Statuses and statistics. None is stored: they follow from what a balancer's host has reported.
 
-use crate::kind::{Kind, children, monitor_of, of_path, pools_of};
+use crate::kind::{ResourceKind, children, monitor_of, of_path, pools_of};
 use cloud_api::Success;
 use cloud_api::balancer::{self as api, Operating, Provisioning, Status};
 use cloud_state::balancer::{
@@ -65,7 +65,7 @@ impl<'s> Statuses<'s> {
         }
     }
 
-    pub fn operating<T: Kind>(&self, row: &Resource<T>) -> Operating {
+    pub fn operating<T: ResourceKind>(&self, row: &Resource<T>) -> Operating {
         let is_running =
             self.applied() >= row.revisions[0] && self.placement.is_some_and(|p| !p.host.is_empty());
         match row.is_up && is_running && self.balancer.is_some_and(|balancer| balancer.is_up) {
@@ -74,7 +74,7 @@ impl<'s> Statuses<'s> {
         }
     }
 
-    pub fn status<T: Kind>(&self, row: &Resource<T>) -> Status {
+    pub fn status<T: ResourceKind>(&self, row: &Resource<T>) -> Status {
         let needed = self.placement.filter(|p| p.id == row.id).map_or(row.revisions[1], |p| p.revision);
         let provisioning_status = match self.applied() {
             applied if applied <= needed && self.fault().is_some() => Provisioning::Error,
@@ -113,7 +113,7 @@ pub fn tree(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatusResponse>
 }
 
 /// `GET .../{id}/stats` of a balancer or a listener.
-pub fn stats<T: Kind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatsResponse>, Halt> {
+pub fn stats<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatsResponse>, Halt> {
     let row = of_path::<T>(ctx, state)?;
     let all = state.balancer.observed.get(&row.balancer).into_iter().flat_map(|observed| &observed.stats);
     let own: Vec<_> =

@@ -68,20 +68,20 @@ fn connect(
     placement: &mut Placement,
 ) -> Result<(), Fault> {
     let ports = &mut placement.ports;
-    let mut wanted: BTreeSet<String> =
+    let mut desired: BTreeSet<String> =
         parts::<Member>(&state.balancer, &of.id).filter_map(|m| m.settings.subnet.clone()).collect();
     for port in std::mem::take(ports) {
-        let used = subnets(state, &port).filter(|subnet| wanted.remove(&subnet.id)).count();
+        let used = subnets(state, &port).filter(|subnet| desired.remove(&subnet.id)).count();
         if used > 0 || port == of.settings.port {
             ports.push(port);
         } else {
             balancer_ports::release(ctx, state, &port, false, placement.revision);
         }
     }
-    if ports.len() + wanted.len() > SUBNETS_MAX {
+    if ports.len() + desired.len() > SUBNETS_MAX {
         return Err(invalid(format!("A load balancer is in at most {SUBNETS_MAX} subnets.")));
     }
-    for id in wanted {
+    for id in desired {
         let new = balancer_ports::find_subnet(ctx, state, (None, Some(&id)), None)?;
         let overlaps = |old: &&Subnet| old.cidr.contains(&new.cidr) || new.cidr.contains(&old.cidr);
         if let Some(old) = ports.iter().flat_map(|port| subnets(state, port)).find(overlaps) {
@@ -100,6 +100,6 @@ pub fn commit(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
     let mut new = Placement { revision: old.revision + 1, ..old };
     connect(ctx, state, &balancer, &mut new)?;
     state.balancer.placements.put(new.clone());
-    cloud_network::place_balancer(state, new);
+    cloud_network::schedule_balancer(state, new);
     Ok(())
 }

@@ -37,7 +37,7 @@ pub use error::{Error, refusal_message};
 pub use http_core::Method;
 pub use login::{Auth, Named};
 pub use network::RouterInterface;
-pub use openrc::Login;
+pub use openrc::Openrc;
 pub use quotas::QuotaService;
 pub use resource::{Collection, Resource};
 pub use transport::{LocalFuture, Microversion, Request, Transport, connect};

@@ -1,4 +1,4 @@
-//! [`Login`]: an operator's `openrc`.
+//! [`Openrc`]: an operator's `openrc`.
 
 use crate::{Api, Auth, LocalFuture, Named, connect};
 use anyhow::{Context, anyhow, ensure};
@@ -10,17 +10,17 @@ use tls::client_files::{FINGERPRINT_VARIABLE, variable};
 use tls_core::OFFER_HEADER;
 
 /// An `openrc`.
-pub struct Login {
+pub struct Openrc {
     path: PathBuf,
     text: String,
 }
 
-impl Login {
+impl Openrc {
     /// Reads it.
-    pub fn read(path: &Path) -> anyhow::Result<Login> {
+    pub fn read(path: &Path) -> anyhow::Result<Openrc> {
         let text =
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        Ok(Login { path: path.to_owned(), text })
+        Ok(Openrc { path: path.to_owned(), text })
     }
 
     fn need(&self, name: &str) -> anyhow::Result<&str> {
@@ -79,7 +79,7 @@ impl Login {
                 client = client.pinned(ca.map_err(|e| anyhow!("{file}: {e}"))?);
             } else {
                 // A cloud that refuses plain HTTP shall not be sent the password by it.
-                let probe = client.ask("GET", "/identity/v3", &[], Bytes::new()).await;
+                let probe = client.request("GET", "/identity/v3", &[], Bytes::new()).await;
                 let probe = probe.with_context(|| format!("the cloud does not answer at {server}"))?;
                 let is_refused = probe.status == 400 && probe.header(OFFER_HEADER).is_some();
                 ensure!(!is_refused, "the cloud requires TLS, and {file} is older: {remedy}");
@@ -93,6 +93,6 @@ impl Login {
 impl Api {
     /// Logs in at this address, with the password and the CA of an `openrc`.
     pub async fn log_in(at: SocketAddr, openrc: &Path) -> anyhow::Result<Api> {
-        Login::read(openrc)?.open_at(&at.to_string()).await
+        Openrc::read(openrc)?.open_at(&at.to_string()).await
     }
 }

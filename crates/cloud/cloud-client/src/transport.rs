@@ -120,7 +120,7 @@ impl Transport for http::Client {
         Box::pin(async move {
             let headers = request.headers();
             let headers = Vec::from_iter(headers.iter().map(|(name, value)| (*name, value.as_str())));
-            self.ask(request.method.name(), &request.path, &headers, request.body).await
+            self.request(request.method.name(), &request.path, &headers, request.body).await
         })
     }
 }

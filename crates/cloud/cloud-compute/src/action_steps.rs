@@ -3,16 +3,16 @@
 use crate::history;
 use crate::tasks::{self, Steps};
 use cloud_state::compute::{Server, Source, Step, Task, TaskState, VmState};
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use http_core::Fault;
 
 /// Refuses an action unless the server is in one of these states, and its task can be interrupted.
 pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
-    let says = |why: &str, is: &str| {
+    let message = |why: &str, is: &str| {
         Err(Fault::conflict(format!("Cannot '{what}' instance {} while it is in {why} {is}", s.id)))
     };
     if s.is_going() {
-        return says("task_state", "deleting");
+        return message("task_state", "deleting");
     }
     // (A step of the host alone can be replaced by another one. Work on disks ends first.)
     let is_light = s.task.as_ref().is_none_or(|t| {
@@ -26,7 +26,7 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     let is_stuck =
         s.task.as_ref().is_some_and(|t| t.late) && matches!(s.step(), Some(Step::Save | Step::Restore));
     if !is_light && !is_stuck && !s.task.as_ref().is_some_and(Task::is_cleanup) {
-        return says("task_state", s.task_state().map_or("late", TaskState::word));
+        return message("task_state", s.task_state().map_or("late", TaskState::word));
     }
     if s.host.is_none() && !matches!(s.vm_state, VmState::Shelved | VmState::ShelvedOffloaded) {
         let advice = if s.disks.is_empty() { "" } else { ". It has no host: unshelve it." };
@@ -34,10 +34,10 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     }
     // A rescued guest's disks are named in their order, also after a reset of its state.
     if s.rescue.is_some() && what.ends_with("_volume") {
-        return says("vm_state", VmState::Rescued.word());
+        return message("vm_state", VmState::Rescued.word());
     }
     if !states.contains(&s.vm_state) {
-        return says("vm_state", s.vm_state.word());
+        return message("vm_state", s.vm_state.word());
     }
     Ok(())
 }
@@ -45,7 +45,7 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
 /// Begins a task, and its row in the history.
 pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: Server, action: &str, steps: Steps, then: Option<VmState>) {
     let action = history::begin(ctx, state, &s, action);
-    tasks::begin(state, s, When::from(ctx.now), steps, then, action);
+    tasks::begin(state, s, Timestamp::from(ctx.now), steps, then, action);
 }
 
 /// The image of `vms` that a server starts from, unless that is a volume.

@@ -2,9 +2,9 @@
 
 use crate::action_steps::{begin, check, root};
 use crate::common::{self, check_lock, find};
-use crate::others::{self, Image};
-use crate::place::{Need, place};
+use crate::other_services::{self, ImageInfo};
 use crate::policy as rule;
+use crate::scheduler::{RequestSpec, select_host};
 use crate::tasks::Steps;
 use crate::view::{self, View};
 use crate::{
@@ -20,10 +20,10 @@ use cloud_api::compute::migrations::MigrateLive;
 use cloud_api::{Accepted, Json, Minor, Success, is_offered};
 use cloud_proxies::addresses;
 use cloud_route::Act;
-use cloud_state::compute::{DiskOrder, NewDisk, Plug, Server, Step, TaskState, VmState};
+use cloud_state::compute::{DiskJob, NewDisk, Plug, Server, Step, TaskState, VmState};
 use cloud_state::rights::{Rule, Target};
 use cloud_state::service::Signature;
-use cloud_state::{Ctx, Halt, Reply, State, When};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use host_state::Power;
 use http_core::{Fault, Fields};
 use levels::CloudLevel;
@@ -207,7 +207,7 @@ fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resul
     if saves && !matches!(s.power, Power::Running | Power::Paused) {
         return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
     }
-    let is_moving = s.volumes().try_for_each(|volume| others::check_not_moving(state, volume));
+    let is_moving = s.volumes().try_for_each(|volume| other_services::check_not_moving(state, volume));
     is_moving.map_err(|fault| Fault::conflict(fault.message))?;
     let step = if saves { Step::Save } else { Step::Host(Power::Paused) };
     begin(ctx, state, s, "suspend", vec![(TaskState::Suspending, step)], Some(VmState::Suspended));
@@ -235,7 +235,7 @@ fn add_group(
     s: Server,
     args: SecurityGroupChange,
 ) -> Result<Accepted, Halt> {
-    others::set_group(ctx, state, &s, &args.name, true)?;
+    other_services::set_group(ctx, state, &s, &args.name, true)?;
     Ok(Accepted::EMPTY)
 }
 fn remove_group(
@@ -244,7 +244,7 @@ fn remove_group(
     s: Server,
     args: SecurityGroupChange,
 ) -> Result<Accepted, Halt> {
-    others::set_group(ctx, state, &s, &args.name, false)?;
+    other_services::set_group(ctx, state, &s, &args.name, false)?;
     Ok(Accepted::EMPTY)
 }
 
@@ -255,24 +255,24 @@ fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Lock) -> Result<A
     }
     (s.locked, s.locked_by_admin) = (true, is_admin);
     s.locked_reason = args.locked_reason;
-    s.updated = When::from(ctx.now);
+    s.updated = Timestamp::from(ctx.now);
     state.compute.save(s);
     Ok(Accepted::EMPTY)
 }
 fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     if s.locked_by_admin && !ctx.caller().has("admin") {
-        let says =
+        let message =
             "Policy doesn't allow os_compute_api:os-lock-server:unlock:unlock_override to be performed.";
-        return Err(Fault::forbidden(says).into());
+        return Err(Fault::forbidden(message).into());
     }
     s.locked_by_admin = false;
-    (s.locked, s.locked_reason, s.updated) = (false, None, When::from(ctx.now));
+    (s.locked, s.locked_reason, s.updated) = (false, None, Timestamp::from(ctx.now));
     state.compute.save(s);
     Ok(Accepted::EMPTY)
 }
 
 /// A clone of an image, as large as the flavor says.
-fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
+fn clone(name: String, from: &str, image: &ImageInfo, gib: u64) -> NewDisk {
     NewDisk {
         name,
         from: Some(from.to_owned()),
@@ -284,19 +284,28 @@ fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
 }
 
 /// The steps of a rebuild that write an image to the root disk. Before 2.93 a volume stays as it is.
-fn write_root(ctx: &Ctx<'_>, state: &State, s: &Server, id: &str, image: &Image) -> Result<Vec<Step>, Fault> {
+fn write_root(
+    ctx: &Ctx<'_>,
+    state: &State,
+    s: &Server,
+    id: &str,
+    image: &ImageInfo,
+) -> Result<Vec<Step>, Fault> {
     if let Some(name) = root(s) {
-        return Ok(vec![Step::Disks(DiskOrder::Make(vec![clone(name, id, image, s.size.disk_gib)]))]);
+        return Ok(vec![Step::Disks(DiskJob::Make(vec![clone(name, id, image, s.size.disk_gib)]))]);
     }
     let volume = s.volumes().next().unwrap_or_default();
     if ctx.is_from(93) {
         state.check_level(CloudLevel::V2, "a rebuild of a server's root volume")?;
-        return Ok(vec![Step::Reimage(others::check_reimage(ctx, state, volume, id)?), Step::Volumes]);
+        return Ok(vec![
+            Step::Reimage(other_services::check_reimage(ctx, state, volume, id)?),
+            Step::Volumes,
+        ]);
     }
-    if others::volume_image(state, volume).get("image_id").is_none_or(|first| first != id) {
-        let says =
+    if other_services::volume_image(state, volume).get("image_id").is_none_or(|first| first != id) {
+        let message =
             "Unable to rebuild with a different image for a volume-backed server. It needs version 2.93.";
-        return Err(Fault::bad_request(says));
+        return Err(Fault::bad_request(message));
     }
     Ok(Vec::new())
 }
@@ -312,7 +321,7 @@ fn rebuild(
     create::check_certificates(&args.trusted_image_certificates)?;
     create::check_no_files(&args.personality)?;
     let id = args.image;
-    let image = others::image(ctx, state, &id)?;
+    let image = other_services::image(ctx, state, &id)?;
     create::check_image(&s.size, &image, root(&s).is_some())?;
     let writes = write_root(ctx, state, &s, &id, &image)?;
     let is_written = !writes.is_empty();
@@ -330,7 +339,7 @@ fn rebuild(
     s.user_data = args.user_data.unwrap_or(s.user_data).filter(|data| !data.is_empty());
     if let Some(hostname) = args.hostname {
         s.hostname = hostname;
-        others::name_ports(ctx, state, &s);
+        other_services::name_ports(ctx, state, &s);
     }
     s.description = args.description.unwrap_or(s.description);
     s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
@@ -338,7 +347,7 @@ fn rebuild(
     s.image = root(&s).map(|_| id.clone());
     if is_written {
         guest::begin(state, &s);
-        let properties = others::image_properties(state, &id).unwrap_or_default().properties;
+        let properties = other_services::image_properties(state, &id).unwrap_or_default().properties;
         s.config_drive |= guest::needs_config_drive(properties.get(guest::CONFIG_DRIVE));
     }
     guest::add_config_drive(state, &mut s);
@@ -368,8 +377,8 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
     state.check_level(CloudLevel::V2, "live migration")?;
     if s.task.is_some() {
         let task = s.task_state().map_or("late", TaskState::word);
-        let says = format!("Cannot 'os-migrateLive' instance {} while it is in task_state {task}", s.id);
-        return Err(Fault::conflict(says).into());
+        let message = format!("Cannot 'os-migrateLive' instance {} while it is in task_state {task}", s.id);
+        return Err(Fault::conflict(message).into());
     }
     check(&s, "os-migrateLive", &[VmState::Active, VmState::Paused])?;
     // A reset of the state may have called it active.
@@ -402,16 +411,16 @@ fn rescue(
     args: Rescue,
 ) -> Result<Success<RescueResponse>, Halt> {
     check(&s, "rescue", &[VmState::Active, VmState::Stopped, VmState::Error])?;
-    let wanted = match s.disks.first().and_then(|disk| disk.volume()) {
+    let image = match s.disks.first().and_then(|disk| disk.volume()) {
         None => args.image.or_else(|| s.image.clone()),
         // At format level 1 no record would tell a deletion of the rescue disk.
         Some(volume) if ctx.is_from(87) && state.level() >= levels::CloudLevel::V2 => {
-            let wanted = args.image.or_else(|| others::volume_image(state, volume).remove("image_id"));
-            Some(wanted.ok_or_else(|| Fault::bad_request("Unable to find an image to use for the rescue."))?)
+            let image = args.image.or_else(|| other_services::volume_image(state, volume).remove("image_id"));
+            Some(image.ok_or_else(|| Fault::bad_request("Unable to find an image to use for the rescue."))?)
         }
         Some(_) => None,
     };
-    let Some(id) = wanted else {
+    let Some(id) = image else {
         return Err(Fault::bad_request(format!("Cannot rescue a volume-backed instance {}", s.id)).into());
     };
     // A rescued guest's disks are named in their order, so one that goes would rename those behind it.
@@ -419,13 +428,13 @@ fn rescue(
         let why = format!("Volume {} is being detached. Wait for that, or stop the server first.", disk.id);
         return Err(Fault::conflict(why).into());
     }
-    let image = others::image(ctx, state, &id)?;
+    let image = other_services::image(ctx, state, &id)?;
     let name = format!("{}_disk.rescue", s.id);
     hardware::rescue(ctx, state, &mut s, &id, &name)?;
     let admin_pass = args.admin_pass.unwrap_or_else(|| create::password(ctx));
     s.admin_pass = Some(admin_pass.clone());
     let mut steps = vec![
-        (TaskState::Rescuing, Step::Disks(DiskOrder::Make(vec![clone(name.clone(), &id, &image, 0)]))),
+        (TaskState::Rescuing, Step::Disks(DiskJob::Make(vec![clone(name.clone(), &id, &image, 0)]))),
         (TaskState::Rescuing, Step::Rescue(Some(name))),
     ];
     // Only the drive has the new password, and the disks have other names now.
@@ -479,12 +488,12 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
         Some(None) if ctx.is_from(91) => s.zone = None,
         Some(None) | None => {}
     }
-    let need = Need { zone: s.zone.clone(), host: args.host, ..Need::of(&s.size) };
+    let need = RequestSpec { zone: s.zone.clone(), host: args.host, ..RequestSpec::of(&s.size) };
     let need = create::completed(state, need, &s);
     let turn = ctx.random_u64();
-    s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
-    others::delete_shelved_image(state, When::from(ctx.now), &s);
-    others::bind(state, When::from(ctx.now), &s);
+    s.host = Some(select_host(&state.compute, &need, turn).map_err(Fault::conflict)?);
+    other_services::delete_shelved_image(state, Timestamp::from(ctx.now), &s);
+    other_services::bind(state, Timestamp::from(ctx.now), &s);
     begin(
         ctx,
         state,

@@ -1,11 +1,11 @@
 //! Servers that come from another cloud, with disks that its guests may still have open.
 
-use crate::place::{Need, place};
+use crate::scheduler::{RequestSpec, select_host};
 use crate::tasks::AWAIT_DISKS;
-use crate::{create, guest, hardware, history, others, tasks};
+use crate::{create, guest, hardware, history, other_services, tasks};
 use cloud_state::compute::hardware::Properties;
-use cloud_state::compute::{DiskOrder, Server, Step, TaskState, VmState};
-use cloud_state::{Ctx, State, When};
+use cloud_state::compute::{DiskJob, Server, Step, TaskState, VmState};
+use cloud_state::{Ctx, State, Timestamp};
 use host_state::Power;
 use http_core::Fault;
 
@@ -24,14 +24,14 @@ fn find(state: &State, id: &str) -> Result<Server, Fault> {
 
 /// Gives an imported server a host, where it runs or stands as soon as its disks are closed.
 pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(), Fault> {
-    let (mut s, now) = (find(state, id)?, When::from(ctx.now));
+    let (mut s, now) = (find(state, id)?, Timestamp::from(ctx.now));
     if s.host.is_some() {
         return Err(Fault::conflict("It is still being handed back. Try again when it has stopped."));
     }
-    let need = create::completed(state, Need { zone: s.zone.clone(), ..Need::of(&s.size) }, &s);
+    let need = create::completed(state, RequestSpec { zone: s.zone.clone(), ..RequestSpec::of(&s.size) }, &s);
     let turn = ctx.random_u64();
-    s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
-    others::bind(state, now, &s);
+    s.host = Some(select_host(&state.compute, &need, turn).map_err(Fault::conflict)?);
+    other_services::bind(state, now, &s);
     let (power, then) = if runs { (Power::Running, VmState::Active) } else { (Power::Off, VmState::Stopped) };
     let steps = [AWAIT_DISKS, Step::Host(power)].map(|step| (TaskState::Spawning, step));
     let action = history::begin(ctx, state, &s, "unshelve");
@@ -42,7 +42,7 @@ pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(
 /// Shuts an imported server down, and takes it off its host.
 pub fn give_back(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> {
     let s = find(state, id)?;
-    let is_starting = matches!(s.step(), Some(Step::Host(_) | Step::Disks(DiskOrder::AwaitClosed { .. })));
+    let is_starting = matches!(s.step(), Some(Step::Host(_) | Step::Disks(DiskJob::AwaitClosed { .. })));
     if s.next_host.is_some() || s.rescue.is_some() || s.task.is_some() && !is_starting {
         return Err(Fault::conflict("It is busy, moves or is rescued. Let that end."));
     }

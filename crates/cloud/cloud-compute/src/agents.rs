@@ -5,10 +5,10 @@
 //! to the leader, and into the log if they are news.
 
 use crate::hardware::cpu;
-use crate::{guest, live, others, place, tasks};
+use crate::{guest, live_migration, other_services, scheduler, tasks};
 use cloud_state::compute::{Host, Leftover, Plug, Reserved, Server, Step, VmState};
-use cloud_state::{Ctx, Reply, State, When};
-use host_state::{Guest, Power, Seen, Told};
+use cloud_state::{Ctx, Reply, State, Timestamp};
+use host_state::{AgentReport, Guest, ObservedServer, Power};
 use http_core::{Answer, Fault, Fields};
 use levels::Level;
 use serde::de::DeserializeOwned;
@@ -41,7 +41,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             disabled_reason: None,
             forced_down: false,
             up: false,
-            since: When::from(ctx.now),
+            since: Timestamp::from(ctx.now),
             generation: 0,
             reserved: Reserved::default(),
         },
@@ -66,7 +66,7 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     // A request that has waited may be one of a process that has been rolled back since.
     if ctx.is_new {
         let pins = ctx.request.header(tls_core::OFFER_HEADER).and_then(|pins| pins.parse().ok());
-        ctx.here.announced.hear_agent(&host.name, reads, pins);
+        ctx.local.announced.record_agent(&host.name, reads, pins);
     }
     Ok(host.clone())
 }
@@ -77,15 +77,16 @@ pub fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
 }
 
 /// A server as its host should have it.
-pub fn wanted(state: &State, s: &Server) -> host_state::Server {
+pub fn desired_server(state: &State, s: &Server) -> host_state::Server {
     let named = |id: &str, name: Option<&String>| (id.to_owned(), name.cloned().unwrap_or_default());
     let identity = &state.identity;
     let (hardware, disks) = crate::hardware::host_disks(state, s);
-    let zone = s.host.as_deref().map_or_else(|| place::ZONE.to_owned(), |h| place::zone(&state.compute, h));
+    let zone =
+        s.host.as_deref().map_or_else(|| scheduler::ZONE.to_owned(), |h| scheduler::zone(&state.compute, h));
     host_state::Server {
         id: s.id.clone(),
         number: s.number,
-        wish: s.desired.number,
+        revision: s.desired.number,
         power: s.desired.power,
         start: s.desired.start,
         started: s.started,
@@ -95,7 +96,7 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
         memory_mib: s.size.ram_mib,
         hardware,
         disks,
-        ports: others::ports(state, s),
+        ports: other_services::ports(state, s),
         guest: Guest {
             name: s.name.clone(),
             hostname: s.hostname.clone(),
@@ -119,104 +120,108 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
 /// The answer to a `told` that only says that a host still lives.
 pub fn heartbeat(ctx: &Ctx<'_>, state: &State) -> Option<Answer> {
     let host = host(ctx, state).ok().filter(|host| host.up)?;
-    body::<Told>(ctx).ok().filter(|told| *told == Told::default())?;
-    ctx.here.hosts.hear(ctx.now, &host.name);
+    body::<AgentReport>(ctx).ok().filter(|report| *report == AgentReport::default())?;
+    ctx.local.hosts.record_heartbeat(ctx.now, &host.name);
     Some(Answer::empty(204))
 }
 
 /// `POST /agents/{host}/told`: what is new there. An empty one is a sign of life.
-pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
-    let told: Told = body(ctx)?;
-    ctx.here.hosts.hear(ctx.now, &host.name);
+    let report: AgentReport = body(ctx)?;
+    ctx.local.hosts.record_heartbeat(ctx.now, &host.name);
     let session = || ctx.random_u64();
-    if let Some(Err(grant)) = told.sequence.map(|s| ctx.here.hosts.admit(&host.name, s, session)) {
+    if let Some(Err(grant)) = report.sequence.map(|s| ctx.local.hosts.admit(&host.name, s, session)) {
         return Ok(Answer::json(200, &json!(grant)));
     }
-    cpu::hear(state, &host.name, &told);
-    let now = When::from(ctx.now);
+    cpu::handle_report(state, &host.name, &report);
+    let now = Timestamp::from(ctx.now);
     let is_fencing = state.compute.is_fencing(&host.name);
-    let (has_changed, is_back) = (told.host.is_some() && told.host != host.facts, !host.up && !is_fencing);
+    let (has_changed, is_back) =
+        (report.host.is_some() && report.host != host.facts, !host.up && !is_fencing);
     if has_changed {
-        (host.facts, host.generation) = (told.host, host.generation + 1);
+        (host.facts, host.generation) = (report.host, host.generation + 1);
     }
     if is_back {
         (host.up, host.since) = (true, now);
     }
     if has_changed && !is_fencing || is_back {
-        others::host_is(state, now, &host);
+        other_services::host_is(state, now, &host);
     }
-    if let Some(ports) = told.wired.as_ref().filter(|_| !is_fencing) {
-        others::wired(state, now, &host.name, ports);
-        cloud_network::set_faults(state, &host.name, &told.faults);
-        live::hear_port_faults(state, &host.name, &told.faults, now);
+    if let Some(ports) = report.wired.as_ref().filter(|_| !is_fencing) {
+        other_services::wired(state, now, &host.name, ports);
+        cloud_network::set_faults(state, &host.name, &report.faults);
+        live_migration::handle_port_faults(state, &host.name, &report.faults, now);
     }
-    cloud_balancer::hear(state, &host.name, &told.balancers);
+    cloud_balancer::handle_reports(state, &host.name, &report.balancers);
     if state.compute.hosts.get(&host.name) != Some(&host) {
         state.compute.hosts.put(host.clone());
     }
-    for seen in &told.servers {
+    for observed in &report.servers {
         // A fence's job may still look for the clients of the disks. The agent reports again afterwards.
         if !is_fencing || state.compute.is_fenced(&host.name) {
-            hear_leftover(state, &host.name, seen);
+            handle_leftover_report(state, &host.name, observed);
         }
         // What a fenced guest does says nothing about its server.
         if is_fencing {
             continue;
         }
-        hear(state, &host.name, now, seen);
-        others::hear_copies(state, now, &host.name, seen);
-        if let Some(report) = &seen.migration {
-            live::hear(state, &host.name, &seen.id, report, now);
+        handle_server_report(state, &host.name, now, observed);
+        other_services::handle_copy_reports(state, now, &host.name, observed);
+        if let Some(report) = &observed.migration {
+            live_migration::handle_report(state, &host.name, &observed.id, report, now);
         }
     }
     Ok(Answer::empty(204))
 }
 
 /// A device that the host does not have, though it knows for long enough that it should go.
-fn has_left(plug: Plug, id: &str, seen: &Seen) -> bool {
-    let is_there = seen.devices.iter().any(|d| d == id);
-    matches!(plug, Plug::Leaving(since) if seen.wish >= since && !is_there)
+fn has_left(plug: Plug, id: &str, observed: &ObservedServer) -> bool {
+    let is_there = observed.devices.iter().any(|d| d == id);
+    matches!(plug, Plug::Leaving(since) if observed.revision >= since && !is_there)
 }
 
 /// Volumes and ports follow what the host says.
-fn devices(state: &mut State, now: When, s: &mut Server, seen: &Seen) {
-    let is_there = |id: &str| seen.devices.iter().any(|d| d == id);
+fn devices(state: &mut State, now: Timestamp, s: &mut Server, observed: &ObservedServer) {
+    let is_there = |id: &str| observed.devices.iter().any(|d| d == id);
     for d in s.disks.clone() {
         let Some(volume) = d.volume() else { continue };
         if d.plug == Plug::Coming && is_there(volume) {
-            others::plugged(state, now, &d);
+            other_services::plugged(state, now, &d);
             s.disks.iter_mut().filter(|o| o.id == d.id).for_each(|o| o.plug = Plug::There);
-        } else if has_left(d.plug, volume, seen) {
-            others::detached(state, now, &d);
+        } else if has_left(d.plug, volume, observed) {
+            other_services::detached(state, now, &d);
             s.disks.retain(|o| o.id != d.id);
         }
     }
     for n in s.nics.clone() {
         if n.plug == Plug::Coming && is_there(&n.port) {
             s.nics.iter_mut().filter(|o| o.port == n.port).for_each(|o| o.plug = Plug::There);
-        } else if has_left(n.plug, &n.port, seen) {
-            others::unplugged(state, now, &n);
+        } else if has_left(n.plug, &n.port, observed) {
+            other_services::unplugged(state, now, &n);
             s.nics.retain(|o| o.port != n.port);
         }
     }
 }
 
 /// A host may say that a domain is gone whose server went on without it.
-fn hear_leftover(state: &mut State, host: &str, seen: &Seen) {
-    let is_gone = seen.power == Power::Gone && seen.done && seen.wish == u64::MAX;
-    if is_gone && state.compute.leftovers.remove(&Leftover::key_of(host, &seen.id)) {
+fn handle_leftover_report(state: &mut State, host: &str, observed: &ObservedServer) {
+    let is_gone = observed.power == Power::Gone && observed.done && observed.revision == u64::MAX;
+    if is_gone && state.compute.leftovers.remove(&Leftover::key_of(host, &observed.id)) {
         state.compute.touch(host);
-        state.compute.release_hold(&seen.id, host);
+        state.compute.release_hold(&observed.id, host);
     }
 }
 
 /// Takes a host's report about one server. This is what makes a new server `ACTIVE`.
-fn hear(state: &mut State, host: &str, now: When, report: &Seen) {
+fn handle_server_report(state: &mut State, host: &str, now: Timestamp, report: &ObservedServer) {
     let Some(mut server) = state.compute.servers.get(&report.id).cloned() else { return };
 
     // Only a living server's own host counts, and only for a desired state that we have given out.
-    if server.ended.is_some() || server.host.as_deref() != Some(host) || report.wish > server.desired.number {
+    if server.ended.is_some()
+        || server.host.as_deref() != Some(host)
+        || report.revision > server.desired.number
+    {
         return;
     }
 
@@ -225,7 +230,7 @@ fn hear(state: &mut State, host: &str, now: When, report: &Seen) {
     server.started = server.started.max(report.started);
 
     // A report about an older desired state shows the guest's power, but ends no step.
-    let is_current = report.wish == server.desired.number;
+    let is_current = report.revision == server.desired.number;
     let has_arrived = is_current && (report.done || report.ended);
 
     if is_current && report.ended {
@@ -240,8 +245,8 @@ fn hear(state: &mut State, host: &str, now: When, report: &Seen) {
     if waits_for_host {
         if has_arrived {
             tasks::advance(state, server, now);
-        } else if is_current && report.trouble.is_some() {
-            tasks::trouble(state, server, now, report.trouble.as_deref(), report.tries);
+        } else if is_current && report.last_error.is_some() {
+            tasks::record_error(state, server, now, report.last_error.as_deref(), report.tries);
         } else {
             state.compute.save(server);
         }

@@ -1,10 +1,10 @@
 //! Aggregates: hosts that belong together. Those with a zone's name in their metadata make the zones.
 
 use crate::hardware::cpu;
-use crate::{input, place};
+use crate::{input, scheduler};
 use cloud_state::compute::{Aggregate, ServersBy, Tables};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ fn json(ctx: &Ctx<'_>, a: &Aggregate, is_whole: bool) -> Value {
         all["metadata"] = json!(a.metadata);
     }
     all["created_at"] = a.created.micros().into();
-    all["updated_at"] = a.updated.map(When::micros).into();
+    all["updated_at"] = a.updated.map(Timestamp::micros).into();
     all["deleted_at"] = Value::Null;
     all["deleted"] = false.into();
     all["availability_zone"] = a.zone().into();
@@ -73,8 +73,8 @@ fn moved_hosts(all: &Tables, new: &Aggregate) -> Vec<(String, String)> {
     let old = all.aggregates.get(&new.key());
     let hosts: BTreeSet<&String> =
         old.into_iter().chain([new]).flat_map(|aggregate| &aggregate.hosts).collect();
-    let zones = hosts.into_iter().map(|host| (host.clone(), place::zone(&after, host)));
-    zones.filter(|(host, zone)| *zone != place::zone(all, host)).collect()
+    let zones = hosts.into_iter().map(|host| (host.clone(), scheduler::zone(&after, host)));
+    zones.filter(|(host, zone)| *zone != scheduler::zone(all, host)).collect()
 }
 /// As in Nova, a zone keeps its name while its hosts have servers.
 fn check_renaming(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
@@ -102,7 +102,7 @@ fn check_renaming(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
 /// A host does not leave the zone that one of its servers is pinned to.
 fn check_pinned_servers(all: &Tables, new: &Aggregate) -> Result<(), Fault> {
     for (host, zone) in moved_hosts(all, new) {
-        let present_zone = place::zone(all, &host);
+        let present_zone = scheduler::zone(all, &host);
         for server in all.servers.by(ServersBy::Host(&host)).filter(|server| !server.is_going()) {
             if let Some(pinned) = server.zone.as_ref().filter(|pinned| **pinned == present_zone) {
                 return Err(Fault::conflict(format!(
@@ -134,7 +134,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         name: f.need_text("name", 1..=255)?.to_owned(),
         hosts: Vec::new(),
         metadata: zone.into_iter().collect(),
-        created: When::from(ctx.now),
+        created: Timestamp::from(ctx.now),
         updated: None,
     };
     check_name(&state.compute, &a)?;
@@ -157,7 +157,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let message = "A zone's name cannot be null. Unset the property availability_zone instead.";
         return Err(Fault::bad_request(message).into());
     }
-    a.updated = Some(When::from(ctx.now));
+    a.updated = Some(Timestamp::from(ctx.now));
     check_name(&state.compute, &a)?;
     check_renaming(&state.compute, &a)?;
     let answer = shown(ctx, &a, true);
@@ -200,8 +200,8 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "remove_host" => {
             let host = f.need_text("host", 1..=255)?;
             if !a.hosts.iter().any(|h| h == host) {
-                let says = format!("Cannot remove host {host} in aggregate {}", a.number);
-                return Err(Fault::not_found(says).into());
+                let message = format!("Cannot remove host {host} in aggregate {}", a.number);
+                return Err(Fault::not_found(message).into());
             }
             a.hosts.retain(|h| h != host);
             check_pinned_servers(&state.compute, &a)?;
@@ -218,7 +218,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     _ => return Err(input::invalid(k, v, "It is not of type 'string'").into()),
                 }
             }
-            a.updated = Some(When::from(ctx.now));
+            a.updated = Some(Timestamp::from(ctx.now));
             check_renaming(&state.compute, &a)?;
         }
         other => return Err(Fault::bad_request(format!("There is no such action: {other}")).into()),
@@ -233,7 +233,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 fn zones(all: &Tables) -> BTreeMap<String, Vec<&cloud_state::compute::Host>> {
     let mut zones: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for h in all.hosts.iter() {
-        zones.entry(place::zone(all, &h.name)).or_default().push(h);
+        zones.entry(scheduler::zone(all, &h.name)).or_default().push(h);
     }
     zones
 }

@@ -2,12 +2,12 @@
 
 use crate::action_steps::check;
 use crate::common::{check_lock, find};
-use crate::others::{self, Origin, VolumeRequest};
+use crate::other_services::{self, VolumeRequest, VolumeSource};
 use crate::{hardware, history, input, policy};
 use cloud_api::compute::create::{NetworkRequest, Networks};
 use cloud_state::compute::{Disk, Nic, Plug, Server, Source, VmState};
 use cloud_state::rights::Target;
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
@@ -86,9 +86,13 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     // (The guest's names follow the bus, so a request for one is a hint, as in stock with libvirt.)
     let target = hardware::next_target(state, &s)?;
-    let request =
-        VolumeRequest { origin: Origin::Volume(id.to_owned()), gib: None, name: String::new(), kind: None };
-    let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target)?;
+    let request = VolumeRequest {
+        origin: VolumeSource::Volume(id.to_owned()),
+        gib: None,
+        name: String::new(),
+        volume_type: None,
+    };
+    let (volume, attachment) = other_services::reserve(ctx, state, &s.id, &request, &target)?;
     let disk = Disk {
         id: ctx.new_uuid(),
         target,
@@ -105,13 +109,13 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     hardware::check_hot_plug(&s, &disk)?;
     let shown = json(ctx, &s, &disk, true);
     let action = history::begin(ctx, state, &s, "attach_volume");
-    history::end(state, &action, When::from(ctx.now), None);
+    history::end(state, &action, Timestamp::from(ctx.now), None);
     // A shelved server has no host that could say so.
     if s.host.is_none() {
-        others::plugged(state, When::from(ctx.now), &disk);
+        other_services::plugged(state, Timestamp::from(ctx.now), &disk);
     }
     s.disks.push(disk);
-    others::bind(state, When::from(ctx.now), &s);
+    other_services::bind(state, Timestamp::from(ctx.now), &s);
     s.desired.number += u64::from(s.desired.number > 0);
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"volumeAttachment": shown})))
@@ -182,15 +186,15 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if matches!(s.disks[at].plug, Plug::Leaving(_)) {
         return Ok(Answer::empty(202));
     }
-    others::check_not_moving(state, id)?;
+    other_services::check_not_moving(state, id)?;
     hardware::check_hot_plug(&s, &s.disks[at])?;
     let action = history::begin(ctx, state, &s, "detach_volume");
-    history::end(state, &action, When::from(ctx.now), None);
+    history::end(state, &action, Timestamp::from(ctx.now), None);
     s.desired.number += 1;
     s.disks[at].plug = Plug::Leaving(s.desired.number);
-    others::leaves(state, When::from(ctx.now), &s.disks[at]);
+    other_services::leaves(state, Timestamp::from(ctx.now), &s.disks[at]);
     if s.host.is_none() {
-        others::detached(state, When::from(ctx.now), &s.disks[at]);
+        other_services::detached(state, Timestamp::from(ctx.now), &s.disks[at]);
         s.disks.remove(at);
     }
     state.compute.save(s);
@@ -204,7 +208,7 @@ pub fn interfaces(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"interfaceAttachments": all})))
 }
 fn interface_json(ctx: &Ctx<'_>, state: &State, s: &Server, n: &Nic) -> Option<Value> {
-    let mut one = others::interface(state, &s.id, n)?;
+    let mut one = other_services::interface(state, &s.id, n)?;
     if ctx.is_from(70) {
         one["tag"] = n.tag.clone().into();
     }
@@ -229,7 +233,7 @@ fn fixed_ip(f: Fields<'_>) -> Result<Option<String>, Fault> {
 }
 /// The scheduler chose the server's hosts for the interfaces that it had then.
 fn check_wires(state: &State, s: &Server, nic: &Nic) -> Result<(), Fault> {
-    let wires = others::wires_of(state, std::slice::from_ref(nic));
+    let wires = other_services::wires_of(state, std::slice::from_ref(nic));
     for facts in s.hosts().filter_map(|name| state.compute.hosts.get(name)?.facts.as_ref()) {
         if wires.iter().any(|wire| !facts.bridges.contains_key(wire)) {
             let message =
@@ -265,16 +269,16 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         true => Networks::Auto,
         false => Networks::These(vec![request]),
     };
-    let new = others::ports_for(ctx, state, &s, &nets, &[])?;
+    let new = other_services::ports_for(ctx, state, &s, &nets, &[])?;
     let Some(nic) = new.into_iter().next() else {
         return Err(Fault::bad_request("No network is there that the server could get.").into());
     };
     check_wires(state, &s, &nic)?;
     let shown = interface_json(ctx, state, &s, &nic);
     let action = history::begin(ctx, state, &s, "attach_interface");
-    history::end(state, &action, When::from(ctx.now), None);
+    history::end(state, &action, Timestamp::from(ctx.now), None);
     s.nics.push(nic);
-    others::bind(state, When::from(ctx.now), &s);
+    other_services::bind(state, Timestamp::from(ctx.now), &s);
     s.desired.number += 1;
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"interfaceAttachment": shown})))
@@ -289,7 +293,7 @@ pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     if !matches!(s.nics[at].plug, Plug::Leaving(_)) {
         let action = history::begin(ctx, state, &s, "detach_interface");
-        history::end(state, &action, When::from(ctx.now), None);
+        history::end(state, &action, Timestamp::from(ctx.now), None);
         s.desired.number += 1;
         s.nics[at].plug = Plug::Leaving(s.desired.number);
         state.compute.save(s);

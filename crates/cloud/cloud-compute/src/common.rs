@@ -1,10 +1,10 @@
 //! Functions that most files of this crate need: the server that a path names, links, questions to hosts.
 
 use cloud_api::compute::servers::{Link, Relation};
-use cloud_state::compute::{Heard, Server};
+use cloud_state::compute::{QueryStatus, Server};
 use cloud_state::feed::Topic;
 use cloud_state::{Ctx, Halt, State};
-use host_state::About;
+use host_state::QuestionKind;
 use http_core::Fault;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
@@ -42,26 +42,26 @@ pub fn host_id(project: &str, host: Option<&str>) -> String {
 }
 
 /// The URL of a thing.
-pub fn url(ctx: &Ctx<'_>, things: &str, id: &str) -> String {
-    format!("{}/v2.1/{things}/{id}", ctx.root)
+pub fn url(ctx: &Ctx<'_>, collection: &str, id: &str) -> String {
+    format!("{}/v2.1/{collection}/{id}", ctx.root)
 }
 
 /// The link to a thing without the API's version.
-pub fn bookmark(ctx: &Ctx<'_>, things: &str, id: &str) -> Link {
-    Link { rel: Relation::Bookmark, href: format!("{}/{things}/{id}", ctx.root) }
+pub fn bookmark(ctx: &Ctx<'_>, collection: &str, id: &str) -> Link {
+    Link { rel: Relation::Bookmark, href: format!("{}/{collection}/{id}", ctx.root) }
 }
 
 /// Both links of a thing.
-pub fn links(ctx: &Ctx<'_>, things: &str, id: &str) -> Vec<Link> {
-    vec![Link { rel: Relation::Itself, href: url(ctx, things, id) }, bookmark(ctx, things, id)]
+pub fn links(ctx: &Ctx<'_>, collection: &str, id: &str) -> Vec<Link> {
+    vec![Link { rel: Relation::Itself, href: url(ctx, collection, id) }, bookmark(ctx, collection, id)]
 }
 
 /// Asks a host something about a server. The request waits until there is an answer.
-pub fn ask(ctx: &Ctx<'_>, host: &str, server: &str, about: About) -> Result<Value, Halt> {
-    let id = u64::from_le_bytes(ctx.request.dice[..8].try_into().unwrap_or_default());
-    match ctx.here.hosts.ask(ctx.now, id, host, server, about) {
-        Heard::Said(said) => said.map_err(|why| Fault::conflict(why).into()),
-        Heard::NotYet => Err(Halt::Wait(vec![Topic::Reply(id).id()])),
-        Heard::Nothing => Err(Fault::busy(format!("Host {host} does not answer.")).into()),
+pub fn query_host(ctx: &Ctx<'_>, host: &str, server: &str, about: QuestionKind) -> Result<Value, Halt> {
+    let id = u64::from_le_bytes(ctx.request.random[..8].try_into().unwrap_or_default());
+    match ctx.local.hosts.query(ctx.now, id, host, server, about) {
+        QueryStatus::Answered(result) => result.map_err(|why| Fault::conflict(why).into()),
+        QueryStatus::Pending => Err(Halt::Wait(vec![Topic::Reply(id).id()])),
+        QueryStatus::NoAnswer => Err(Fault::busy(format!("Host {host} does not answer.")).into()),
     }
 }

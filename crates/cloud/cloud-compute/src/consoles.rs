@@ -7,8 +7,8 @@ use cloud_api::compute::actions::{
     GetVncConsole, RemoteConsoleResponse, VncConsoleResponse,
 };
 use cloud_state::compute::{ConsoleToken, Server};
-use cloud_state::{Ctx, Halt, Reply, State, When};
-use host_state::{About, Power};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use host_state::{Power, QuestionKind};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use serde_json::json;
@@ -30,7 +30,7 @@ pub fn output(
     let Some(host) = &s.host else {
         return Err(Fault::conflict(format!("Instance {} is not ready", s.id)).into());
     };
-    let text = common::ask(ctx, host, &s.id, About::Console(lines))?;
+    let text = common::query_host(ctx, host, &s.id, QuestionKind::Console(lines))?;
     Ok(Success::new(ConsoleOutput { output: text.as_str().unwrap_or_default().to_owned() }))
 }
 
@@ -47,7 +47,7 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
     }
     let host = s.host.as_ref().and_then(|h| state.compute.hosts.get(h)).filter(|_| s.power != Power::Off);
     let Some(host) = host else { return Err(Fault::conflict(format!("Instance {} is not ready", s.id))) };
-    let Some(page) = host.facts.as_ref().and_then(|f| f.screens.clone()) else {
+    let Some(page) = host.facts.as_ref().and_then(|f| f.console_url.clone()) else {
         return Err(Fault::bad_request(format!(
             "Unavailable console type {kind}: host {} has none.",
             host.name
@@ -60,7 +60,7 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
         server: s.id.clone(),
         host: name.clone(),
         kind: kind.clone(),
-        until: When::from(ctx.now + TOKEN_TTL),
+        until: Timestamp::from(ctx.now + TOKEN_TTL),
     });
     state.compute.touch(&name);
     let url = match is_serial {
@@ -104,7 +104,7 @@ pub fn serial(
 
 /// `GET /os-console-auth-tokens/{token}`: the server that a console's token is for.
 pub fn token(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     let found = state.compute.consoles.get(ctx.param("token")).filter(|s| s.until > now);
     let s = found.ok_or_else(|| Fault::not_found("Token not found"))?;
     let console =

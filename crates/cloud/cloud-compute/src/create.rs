@@ -5,9 +5,9 @@
 //! Ceph or a host: [`crate::tasks`] does that after the commit.
 
 use crate::common::{self, links};
-use crate::mapping::{self, Mapping, Place};
-use crate::others::{self, Image, Origin, VolumeRequest};
-use crate::place::{Need, place};
+use crate::mapping::{self, Destination, Mapping};
+use crate::other_services::{self, ImageInfo, VolumeRequest, VolumeSource};
+use crate::scheduler::{RequestSpec, select_host};
 use crate::tasks::{self, Steps};
 use crate::{flavors, formats, guest, history, hypervisors, quotas, view};
 use cloud_api::Accepted;
@@ -17,10 +17,10 @@ use cloud_api::compute::create::{
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::servers::SecurityGroup;
 use cloud_state::compute::{
-    DesiredState, Disk, DiskOrder, KeyPair, NewDisk, Plug, Server, ServerFault, ServersBy, Size, Source,
-    Step, TaskState, VmState,
+    DesiredState, Disk, DiskJob, KeyPair, NewDisk, Plug, Server, ServerFault, ServersBy, Size, Source, Step,
+    TaskState, VmState,
 };
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::{Key, Power};
 use http_core::Fault;
 
@@ -32,13 +32,13 @@ const COUNT_MAX: u64 = 1000;
 struct Plan {
     name: String,
     size: Size,
-    image: Option<(String, Image)>,
+    image: Option<(String, ImageInfo)>,
     disks: Vec<Mapping>,
     networks: Networks,
     groups: Vec<String>,
-    need: Need,
+    need: RequestSpec,
     /// The record without what each server has for itself.
-    draft: Server,
+    template: Server,
 }
 
 /// A new password for a guest's administrator.
@@ -88,8 +88,8 @@ fn need(
     request: &NewServer,
     hints: &SchedulerHints,
     size: &Size,
-) -> Result<(Need, Option<String>), Fault> {
-    let mut need = Need::of(size);
+) -> Result<(RequestSpec, Option<String>), Fault> {
+    let mut need = RequestSpec::of(size);
 
     if let Some(availability_zone) = &request.availability_zone {
         // Administrators may write `zone:host`, `zone:host:node` or `zone::node`.
@@ -137,8 +137,8 @@ fn need(
 }
 
 /// Adds the needs that change with time: those of a server's ports, and of its group's other members.
-pub fn completed(state: &State, mut need: Need, server: &Server) -> Need {
-    need.wires.extend(others::wires_of(state, &server.nics));
+pub fn completed(state: &State, mut need: RequestSpec, server: &Server) -> RequestSpec {
+    need.wires.extend(other_services::wires_of(state, &server.nics));
 
     if let Some(group_id) = &server.group
         && let Some(group) = state.compute.groups.get(group_id)
@@ -152,7 +152,7 @@ pub fn completed(state: &State, mut need: Need, server: &Server) -> Need {
 }
 
 /// The flavor must be large enough for the image.
-pub fn check_image(size: &Size, image: &Image, has_disk: bool) -> Result<(), Fault> {
+pub fn check_image(size: &Size, image: &ImageInfo, has_disk: bool) -> Result<(), Fault> {
     if size.ram_mib < image.min_ram_mib {
         return Err(Fault::bad_request("Flavor's memory is too small for requested image."));
     }
@@ -183,7 +183,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
     let size = size_of(ctx, state, &request.flavor)?;
 
     let min_ram_mib = crate::image_volumes::add(ctx, state, &mut request)?;
-    check_image(&size, &Image { min_ram_mib, ..Image::default() }, false)?;
+    check_image(&size, &ImageInfo { min_ram_mib, ..ImageInfo::default() }, false)?;
 
     let mut disks = mapping::disks(&request)?;
     mapping::check_sizes(&disks, &size)?;
@@ -191,13 +191,15 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
 
     // The first disk may name an image without `imageRef`. The caller must be allowed to see that one, too.
     let image_id = match disks.first() {
-        Some(Mapping { origin: Origin::Image(id), place: Place::Own, .. }) => Some(id.as_str()),
+        Some(Mapping { origin: VolumeSource::Image(id), destination: Destination::Own, .. }) => {
+            Some(id.as_str())
+        }
         _ => request.image.as_deref(),
     };
-    let has_local_root = disks.first().is_some_and(|disk| disk.place == Place::Own);
+    let has_local_root = disks.first().is_some_and(|disk| disk.destination == Destination::Own);
     let image = match image_id {
         Some(id) => {
-            let image = others::image(ctx, state, id)?;
+            let image = other_services::image(ctx, state, id)?;
             check_image(&size, &image, has_local_root)?;
             Some((id.to_owned(), image))
         }
@@ -229,7 +231,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         _ => None,
     };
 
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     let template = Server {
         id: String::new(),
         number: 0,
@@ -283,7 +285,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerH
         networks: request.networks,
         groups: security_groups,
         need,
-        draft: template,
+        template,
     })
 }
 
@@ -312,7 +314,7 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, server: &mut Server) -> 
     for (index, mapping) in plan.disks.iter().enumerate() {
         let target = device_names.next().unwrap_or_default();
 
-        let (id, source) = if mapping.place == Place::Own {
+        let (id, source) = if mapping.destination == Destination::Own {
             // The RBD images have the names that Nova gives them.
             let is_root = index == 0;
             let name = if is_root {
@@ -348,7 +350,7 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, server: &mut Server) -> 
 
     let mut steps: Steps = Vec::new();
     if !local_disks.is_empty() {
-        steps.push((TaskState::BlockDeviceMapping, Step::Disks(DiskOrder::Make(local_disks))));
+        steps.push((TaskState::BlockDeviceMapping, Step::Disks(DiskJob::Make(local_disks))));
     }
 
     guest::add_config_drive(state, server);
@@ -373,7 +375,9 @@ fn local_disk(plan: &Plan, mapping: &Mapping, name: &str, is_root: bool) -> NewD
     };
 
     let (from, image_bytes) = match &mapping.origin {
-        Origin::Image(id) => (Some(id.clone()), plan.image.as_ref().map_or(0, |(_, image)| image.bytes)),
+        VolumeSource::Image(id) => {
+            (Some(id.clone()), plan.image.as_ref().map_or(0, |(_, image)| image.bytes))
+        }
         _ => (None, 0),
     };
 
@@ -390,14 +394,20 @@ fn reserve_volume(
     server_id: &str,
     target: &str,
 ) -> Result<Source, Halt> {
-    let name = if mapping.origin == Origin::Blank { format!("{server_id}-blank-vol") } else { String::new() };
-    let request =
-        VolumeRequest { origin: mapping.origin.clone(), gib: mapping.gib, name, kind: mapping.kind.clone() };
-    let (volume, attachment) = others::reserve(ctx, state, server_id, &request, target).map_err(named)?;
+    let name =
+        if mapping.origin == VolumeSource::Blank { format!("{server_id}-blank-vol") } else { String::new() };
+    let request = VolumeRequest {
+        origin: mapping.origin.clone(),
+        gib: mapping.gib,
+        name,
+        volume_type: mapping.volume_type.clone(),
+    };
+    let (volume, attachment) =
+        other_services::reserve(ctx, state, server_id, &request, target).map_err(named)?;
 
     // Nova looks at the flag only if the request names no image.
     let must_boot =
-        mapping.boot == Some(0) && matches!(mapping.origin, Origin::Volume(_)) && plan.image.is_none();
+        mapping.boot == Some(0) && matches!(mapping.origin, VolumeSource::Volume(_)) && plan.image.is_none();
     let is_bootable = state.volume.volumes.get(&volume).is_some_and(|volume| volume.bootable);
     if must_boot && !is_bootable {
         return Err(Fault::bad_request(format!("Block Device {volume} is not bootable.")).into());
@@ -416,9 +426,9 @@ fn named(halt: Halt) -> Halt {
 
 /// Makes server number `index` of a request for up to `max_count`.
 fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u64) -> Result<Server, Halt> {
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
 
-    let mut server = plan.draft.clone();
+    let mut server = plan.template.clone();
     server.id = ctx.new_uuid();
     server.number = state.compute.number("server");
     server.launch_index = u32::try_from(index).unwrap_or(0);
@@ -431,9 +441,9 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     }
 
     // The request's earlier servers are in the state already, so the scheduler counts them too.
-    let wires = others::wires_for(state, &server.project, &plan.networks);
-    let need = completed(state, Need { wires, ..plan.need.clone() }, &server);
-    let scheduled = place(&state.compute, &need, ctx.random_u64());
+    let wires = other_services::wires_for(state, &server.project, &plan.networks);
+    let need = completed(state, RequestSpec { wires, ..plan.need.clone() }, &server);
+    let scheduled = select_host(&state.compute, &need, ctx.random_u64());
 
     let action = history::begin(ctx, state, &server, "create");
     let host = match scheduled {
@@ -449,12 +459,13 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
     };
 
     server.host = Some(host);
-    server.nics = others::ports_for(ctx, state, &server, &plan.networks, &plan.groups).map_err(named)?;
+    server.nics =
+        other_services::ports_for(ctx, state, &server, &plan.networks, &plan.groups).map_err(named)?;
     guest::begin(state, &server);
 
     let mut steps = disks(ctx, state, plan, &mut server)?;
     crate::hardware::create(ctx, state, &mut server, &plan.disks, &mut steps)?;
-    others::bind(state, now, &server);
+    other_services::bind(state, now, &server);
 
     // The host hears of the server only with this last step, when all its disks exist.
     steps.push((TaskState::Spawning, Step::Host(Power::Running)));
@@ -464,7 +475,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, index: u64, max_count: u6
 
 /// Fails unless the quotas of project, user and server group allow `count` more servers.
 fn check_quotas(state: &State, plan: &Plan, count: u64) -> Result<(), Fault> {
-    let Server { project, user, group, .. } = &plan.draft;
+    let Server { project, user, group, .. } = &plan.template;
     let wanted = [
         ("instances", count),
         ("cores", count * u64::from(plan.size.vcpus)),
@@ -505,7 +516,7 @@ pub fn create(
     if min_count > max_count {
         return Err(Fault::bad_request("min_count must be <= max_count").into());
     }
-    if max_count > 1 && !plan.draft.hostname.is_empty() {
+    if max_count > 1 && !plan.template.hostname.is_empty() {
         return Err(Fault::bad_request("One hostname cannot be given to several instances.").into());
     }
     let count = allowed_count(state, &plan, min_count, max_count)?;

@@ -2,14 +2,14 @@
 
 use crate::agents::{self, body, host};
 use crate::hardware::cpu;
-use crate::{live, logins, others};
+use crate::{live_migration, logins, other_services};
 use cloud_network::PlanParts;
 use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
 use cloud_state::feed::{Topic, digest};
 use cloud_state::storage::HOST_USER;
 use cloud_state::{Ctx, Halt, Reply, State};
 use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
-use host_state::{Guest, Power, Storage, Wanted};
+use host_state::{DesiredHostState, Guest, Power, Storage};
 use hostnet_core::Plan;
 use http_core::Answer;
 use levels::{CloudLevel, Level};
@@ -20,7 +20,7 @@ fn gone(l: &Leftover) -> host_state::Server {
     host_state::Server {
         id: l.server.clone(),
         number: l.number,
-        wish: u64::MAX,
+        revision: u64::MAX,
         power: Power::Gone,
         start: 0,
         started: 0,
@@ -39,7 +39,7 @@ fn gone(l: &Leftover) -> host_state::Server {
 
 /// The cloud's own cluster, as this member sees it now.
 fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
-    let ceph = ctx.here.ceph.as_ref()?;
+    let ceph = ctx.local.ceph.as_ref()?;
     Some(Storage { fsid: ceph.fsid.clone(), monitors: ceph.monitors.clone(), user: HOST_USER.to_owned() })
 }
 
@@ -49,7 +49,8 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
     let custom_cpu = cpu::of_host(compute, host);
 
     let desired_state = move |server: &Server| {
-        let migration = if server.next_host.is_some() { live::part(state, server, host) } else { None };
+        let migration =
+            if server.next_host.is_some() { live_migration::part(state, server, host) } else { None };
 
         // Until its first step on a host, a server waits for its disks.
         let is_assigned = server.host.as_deref() == Some(host) && server.desired.number > 0;
@@ -65,7 +66,8 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
         }
 
         let tpm_state = crate::tpm::of(state, server);
-        let mut desired = host_state::Server { migration, tpm_state, ..agents::wanted(state, server) };
+        let mut desired =
+            host_state::Server { migration, tpm_state, ..agents::desired_server(state, server) };
         cpu::customize(&mut desired.hardware, custom_cpu.as_ref());
         logins::add_sources(state, server, host, &mut desired.disks);
         Some(desired)
@@ -75,8 +77,8 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
     servers.chain(compute.leftovers.starting(&format!("{host}/")).map(gone))
 }
 
-fn consoles(state: &State, host: &str) -> Vec<host_state::Screen> {
-    let console = |s: &ConsoleToken| host_state::Screen {
+fn consoles(state: &State, host: &str) -> Vec<host_state::ConsoleAccess> {
+    let console = |s: &ConsoleToken| host_state::ConsoleAccess {
         server: s.server.clone(),
         token: s.token.clone(),
         until: s.until.as_micros(),
@@ -89,7 +91,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
     Local {
         servers: servers(state, host).map(|s| Part::new(digest(&s), has, || s)).collect(),
         consoles: consoles(state, host),
-        plan: others::with_queues(state, cloud_network::local_plan(state, host)),
+        plan: other_services::with_queues(state, cloud_network::local_plan(state, host)),
         reports_cpus: state.level() >= CloudLevel::V3,
     }
 }
@@ -114,9 +116,9 @@ fn respond(body: &impl Serialize) -> Reply {
 pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
     let host = host(ctx, state)?;
     let request: SyncRequest = body(ctx)?;
-    let questions = ctx.here.hosts.exchange(&host.name, request.replies);
+    let questions = ctx.local.hosts.exchange(&host.name, request.replies);
 
-    let parts = PlanParts::new(ctx.here, state, &host.name);
+    let parts = PlanParts::new(ctx.local, state, &host.name);
     let version = version(ctx, state, &host, &parts);
     let is_current = request.version == version;
 
@@ -139,7 +141,7 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
         peers: parts.peers(&has),
         networks: parts.networks(&has),
         groups: parts.groups(&has),
-        balancers: cloud_balancer::parts(ctx.here, state, &host.name, &has),
+        balancers: cloud_balancer::parts(ctx.local, state, &host.name, &has),
     };
     respond(&SyncResponse { update: Some(update), questions })
 }
@@ -147,17 +149,17 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /agents/{host}/state?version=X`: the whole state, once it has another version.
 pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
     let host = host(ctx, state)?;
-    let parts = PlanParts::new(ctx.here, state, &host.name);
+    let parts = PlanParts::new(ctx.local, state, &host.name);
     let version = version(ctx, state, &host, &parts);
     if ctx.request.query("version").as_ref() == Some(&version) {
         return Err(Halt::Wait(parts.topics()));
     }
-    let plan = others::with_queues(state, cloud_network::plan(state, &host.name));
-    let balancers = cloud_balancer::parts(ctx.here, state, &host.name, &|_| false);
-    respond(&Wanted {
+    let plan = other_services::with_queues(state, cloud_network::plan(state, &host.name));
+    let balancers = cloud_balancer::parts(ctx.local, state, &host.name, &|_| false);
+    respond(&DesiredHostState {
         version,
         servers: servers(state, &host.name).collect(),
-        screens: consoles(state, &host.name),
+        consoles: consoles(state, &host.name),
         storage: storage(ctx),
         network: Plan { balancers: balancers.into_iter().filter_map(|part| part.content).collect(), ..plan },
         reports_cpus: state.level() >= CloudLevel::V3,
@@ -167,7 +169,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `POST /agents/{host}/questions`: replies to the last ones; waits for the next.
 pub fn questions(ctx: &Ctx<'_>, state: &State) -> Reply {
     let host = host(ctx, state)?;
-    let questions = ctx.here.hosts.exchange(&host.name, body(ctx)?);
+    let questions = ctx.local.hosts.exchange(&host.name, body(ctx)?);
     if questions.is_empty() {
         return Err(Halt::Wait(vec![Topic::Questions(&host.name).id()]));
     }

@@ -2,7 +2,7 @@
 
 use crate::action_steps::check;
 use crate::common::{self, find};
-use crate::{history, others};
+use crate::{history, other_services};
 use cloud_api::compute::actions::NoArguments;
 use cloud_api::compute::diagnostics::{
     CpuDetails, Details, Diagnostics, DiskDetails, MemoryDetails, NicDetails,
@@ -11,9 +11,9 @@ use cloud_api::compute::operator::{Usage, UsagePoint, UsageQuery};
 use cloud_api::{Accepted, Success};
 use cloud_route::Query;
 use cloud_state::compute::{Server, VmState};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::diagnostics::{Counters, Figures};
-use host_state::{About, Power};
+use host_state::{Power, QuestionKind};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ fn details(ctx: &Ctx<'_>, state: &State, s: &Server, counters: &Counters) -> Det
     let has_kvm = facts.is_some_and(|facts| facts.cpu_features.contains("kvm"));
     let cpu =
         |(id, cpu): (u64, &Figures)| CpuDetails { id, time: cpu.get("time").copied(), utilisation: None };
-    let ports = others::ports(state, s).into_iter();
+    let ports = other_services::ports(state, s).into_iter();
     let nics: Vec<_> =
         ports.filter_map(|port| Some(nic(port.mac, counters.interfaces.get(&port.tap)?))).collect();
     let mib = |name| counters.memory.get(name).map(|kib| kib / 1024);
@@ -94,7 +94,7 @@ fn details(ctx: &Ctx<'_>, state: &State, s: &Server, counters: &Counters) -> Det
         driver: "libvirt".to_owned(),
         hypervisor: if has_kvm { "kvm" } else { "qemu" }.to_owned(),
         hypervisor_os: "linux".to_owned(),
-        uptime: s.launched.map(|at| When::from(ctx.now).since(at).as_secs()),
+        uptime: s.launched.map(|at| Timestamp::from(ctx.now).since(at).as_secs()),
         config_drive: s.config_drive,
         num_cpus: counters.cpus.len() as u64,
         num_nics: nics.len() as u64,
@@ -112,7 +112,7 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<Diagnostics>, Ha
     let Some(host) = s.host.as_deref().filter(|_| s.power == Power::Running) else {
         return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
     };
-    let reply = common::ask(ctx, host, &s.id, About::Diagnostics)?;
+    let reply = common::query_host(ctx, host, &s.id, QuestionKind::Diagnostics)?;
     let counters: Counters = serde_json::from_value(reply)
         .map_err(|e| Fault::conflict(format!("The counters of host {host} cannot be read: {e}")))?;
     Ok(Success::new(Diagnostics { counters: flat(&counters), details: details(ctx, state, s, &counters) }))
@@ -122,8 +122,8 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<Diagnostics>, Ha
 pub fn usage(ctx: &Ctx<'_>, state: &State, Query(query): Query<UsageQuery>) -> Result<Success<Usage>, Halt> {
     let s = find(ctx, state)?;
     state.check_level(CloudLevel::V3, "a server's usage")?;
-    let about = About::Usage(query.seconds.map_or(3600, |seconds| seconds as u32));
-    let reply = s.host.as_deref().map(|host| common::ask(ctx, host, &s.id, about)).transpose()?;
+    let about = QuestionKind::Usage(query.seconds.map_or(3600, |seconds| seconds as u32));
+    let reply = s.host.as_deref().map(|host| common::query_host(ctx, host, &s.id, about)).transpose()?;
     let points = reply.map_or(Ok(Vec::new()), serde_json::from_value::<Vec<host_state::usage::Point>>);
     let points = points.map_err(|e| Fault::conflict(format!("The host's samples cannot be read: {e}")))?;
     let point = |[time, cpu_percent, memory, read, written, received, sent]: [u64; 7]| UsagePoint {
@@ -144,7 +144,7 @@ pub fn crash_dump(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -
     const ACTION: &str = "trigger_crash_dump";
     check(&s, ACTION, &[Active, Paused, Rescued, Resized, Error])?;
     state.check_level(CloudLevel::V2, "a crash dump")?;
-    common::ask(ctx, s.host.as_deref().unwrap_or_default(), &s.id, About::CrashDump)?;
+    common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, QuestionKind::CrashDump)?;
     let action = history::begin(ctx, state, &s, ACTION);
     history::end(state, &action, ctx.now.into(), None);
     Ok(Accepted::EMPTY)

@@ -6,7 +6,7 @@ use cloud_state::compute::{
     Host, Leftover, Migration, MigrationStatus, MigrationsBy, Server, ServersBy, VmState,
 };
 use cloud_state::network::RoutersBy;
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub enum DrainProgress {
     Stuck(String),
 }
 
-fn set_enabled(state: &mut State, name: &str, enabled: bool, now: When) -> Result<Host, Fault> {
+fn set_enabled(state: &mut State, name: &str, enabled: bool, now: Timestamp) -> Result<Host, Fault> {
     let host = state.compute.hosts.get(name).cloned();
     let host = host.ok_or_else(|| Fault::not_found(format!("There is no host {name}.")))?;
     if host.enabled != enabled {
@@ -52,7 +52,7 @@ fn set_enabled(state: &mut State, name: &str, enabled: bool, now: When) -> Resul
 
 /// The host takes servers again. Those that have left do not come back by themselves.
 pub fn enable(ctx: &Ctx<'_>, state: &mut State, host: &str) -> Result<(), Fault> {
-    set_enabled(state, host, true, When::from(ctx.now)).map(drop)
+    set_enabled(state, host, true, Timestamp::from(ctx.now)).map(drop)
 }
 
 /// `None` while a host is down or fenced. Else true if a drain is why it is disabled.
@@ -109,7 +109,7 @@ fn progress(state: &State, host: &Host, m: &Migration) -> DrainProgress {
 /// Disables a host, and begins to move each of its servers that can move and has had no try.
 pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -> Result<DrainReport, Fault> {
     state.check_level(CloudLevel::V2, "live migration")?;
-    let host = set_enabled(state, name, false, When::from(ctx.now))?;
+    let host = set_enabled(state, name, false, Timestamp::from(ctx.now))?;
     let all = &state.compute;
     let since = since.unwrap_or_else(|| all.numbers.get("migration").map_or(0, |n| n.last));
     let mut servers = BTreeMap::new();
@@ -121,8 +121,8 @@ pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -
             servers.insert(s.id.clone(), (s.name.clone(), progress(state, &host, m)));
         }
     }
-    let is_here = |s: &&Server| s.host.as_deref() == Some(name) || s.task.is_some();
-    for s in all.servers.by(ServersBy::Host(name)).filter(is_here).cloned().collect::<Vec<_>>() {
+    let is_on_host = |s: &&Server| s.host.as_deref() == Some(name) || s.task.is_some();
+    for s in all.servers.by(ServersBy::Host(name)).filter(is_on_host).cloned().collect::<Vec<_>>() {
         if matches!(servers.get(&s.id), None | Some((_, DrainProgress::Moved(_)))) {
             servers.insert(s.id.clone(), (s.name.clone(), begin(ctx, state, &host, s)));
         }

@@ -2,8 +2,8 @@
 //! asks for it, or it follows from a fence (`fence.rs`).
 
 use crate::action_steps::check;
-use crate::place::{Need, place};
-use crate::{create, fence, history, migrations, others, tasks};
+use crate::scheduler::{RequestSpec, select_host};
+use crate::{create, fence, history, migrations, other_services, tasks};
 use cloud_api::Success;
 use cloud_api::compute::actions::{Evacuate, EvacuateResponse};
 use cloud_state::compute::{
@@ -11,7 +11,7 @@ use cloud_state::compute::{
 };
 use cloud_state::feed::digest;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, State, When, uuid_of};
+use cloud_state::{Ctx, Halt, State, Timestamp, uuid_of};
 use host_state::Power;
 use http_core::Fault;
 use http_core::query::parse_bool;
@@ -53,12 +53,16 @@ pub fn evacuate(
     state.check_level(CloudLevel::V2, "an evacuation")?;
     // Before 2.29 a host that is named passes the scheduler by.
     let is_forced = args.host.is_some() && args.force.unwrap_or(!ctx.is_from(29));
-    let need = if is_forced { Need { specs: Vec::new(), ..Need::of(&s.size) } } else { need(state, &s) };
+    let need = if is_forced {
+        RequestSpec { specs: Vec::new(), ..RequestSpec::of(&s.size) }
+    } else {
+        need(state, &s)
+    };
     let turn = digest(&ctx.random());
-    let target =
-        place(&state.compute, &Need { host: args.host, ..need }, turn).map_err(Fault::bad_request)?;
+    let target = select_host(&state.compute, &RequestSpec { host: args.host, ..need }, turn)
+        .map_err(Fault::bad_request)?;
 
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     let is_fenced = state.compute.is_fenced_for(&source.name, &s.id);
     // A server that is held already has never reached this host.
     let needs_hold = !is_fenced && state.compute.holds.get(&s.id).is_none();
@@ -83,8 +87,12 @@ pub fn evacuate(
 }
 
 /// What a server needs of its next host. Servers of its group that are down, too, do not bind it.
-fn need(state: &State, s: &Server) -> Need {
-    let need = Need { zone: s.zone.clone(), not: s.host.iter().cloned().collect(), ..Need::of(&s.size) };
+fn need(state: &State, s: &Server) -> RequestSpec {
+    let need = RequestSpec {
+        zone: s.zone.clone(),
+        not: s.host.iter().cloned().collect(),
+        ..RequestSpec::of(&s.size)
+    };
     let mut need = create::completed(state, need, s);
     if let Some((_, _, hosts)) = &mut need.group {
         hosts.retain(|host| state.compute.hosts.get(host).is_some_and(|host| host.is_up()));
@@ -92,7 +100,7 @@ fn need(state: &State, s: &Server) -> Need {
     need
 }
 
-fn rehome(state: &mut State, s: &mut Server, target: String, now: When) {
+fn rehome(state: &mut State, s: &mut Server, target: String, now: Timestamp) {
     // The fence has left the domain of a server alone that was suspended then.
     let all = &mut state.compute;
     if let Some(host) = s.host.clone().filter(|host| all.is_fenced_for(host, &s.id))
@@ -103,21 +111,21 @@ fn rehome(state: &mut State, s: &mut Server, target: String, now: When) {
     }
     (s.host, s.power, s.updated) = (Some(target), Power::Off, now);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
-    others::bind(state, now, s);
+    other_services::bind(state, now, s);
 }
 
 /// Gives the evacuations that wait for a host's fence the reason, which they show when they are late.
-pub fn explain_wait(state: &mut State, source: &str, why: &str, now: When) {
+pub fn explain_wait(state: &mut State, source: &str, why: &str, now: Timestamp) {
     let all = &state.compute;
     let held = all.holds.by(HoldsBy::Source(source)).filter_map(|hold| all.servers.get(&hold.server));
     let why = format!("Host {source} cannot be fenced: {why}.");
     for s in held.cloned().collect::<Vec<_>>() {
-        tasks::trouble(state, s, now, Some(&why), 0);
+        tasks::record_error(state, s, now, Some(&why), 0);
     }
 }
 
 /// The host on which a server of `source` would restart by itself now.
-fn restart_target(state: &State, s: &Server, source: &str, now: When) -> Option<String> {
+fn restart_target(state: &State, s: &Server, source: &str, now: Timestamp) -> Option<String> {
     let is_exempt = s.metadata.get(HA_ENABLED).is_some_and(|value| parse_bool(value) == Some(false));
     // A live migration's other host may have the guest.
     let is_migrating = s.step() == Some(&Step::Migration);
@@ -125,18 +133,18 @@ fn restart_target(state: &State, s: &Server, source: &str, now: When) -> Option<
     if s.host.as_deref() != Some(source) || s.is_saved() || is_exempt || is_migrating || s.is_going() {
         return None;
     }
-    place(&state.compute, &need(state, s), digest(&(&s.id, now.as_micros()))).ok()
+    select_host(&state.compute, &need(state, s), digest(&(&s.id, now.as_micros()))).ok()
 }
 
 /// True if a server of this host would restart by itself now.
 pub fn can_restart_any(state: &State, host: &str) -> bool {
     let mut servers = state.compute.servers.by(ServersBy::Host(host));
-    servers.any(|s| restart_target(state, s, host, When::default()).is_some())
+    servers.any(|s| restart_target(state, s, host, Timestamp::default()).is_some())
 }
 
 /// Gives each server of a fenced host another one, if there is one with room. It keeps its desired state,
 /// and a task that is under way goes on there.
-pub fn restart_all(state: &mut State, source: &str, now: When) {
+pub fn restart_all(state: &mut State, source: &str, now: Timestamp) {
     for mut s in state.compute.servers.by(ServersBy::Host(source)).cloned().collect::<Vec<_>>() {
         let target = restart_target(state, &s, source, now);
         let Some(target) = target.filter(|_| state.compute.is_fenced_for(source, &s.id)) else { continue };

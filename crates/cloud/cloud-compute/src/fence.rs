@@ -8,15 +8,15 @@
 //!
 //! [`Hold`]: cloud_state::compute::Hold
 
-use crate::{agents, evacuate, live, others, tasks};
+use crate::{agents, evacuate, live_migration, other_services, tasks};
 use cloud_state::compute::{
-    CephAddresses, CephAddressesBy, ClusterFence, DiskOrder, Fence, FenceOrder, FencePhase as Phase, HoldsBy,
+    CephAddresses, CephAddressesBy, ClusterFence, DiskJob, Fence, FenceJob, FencePhase as Phase, HoldsBy,
     Host, Hosts, Leftover, Server, ServersBy, Step, Tables,
 };
 use cloud_state::feed::Changes;
-use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
+use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
 use cloud_state::storage::{ClusterId, Location};
-use cloud_state::{Ctx, HostFailure, Reply, State, When};
+use cloud_state::{Ctx, HostFailure, Reply, State, Timestamp};
 use core::net::IpAddr;
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
@@ -110,7 +110,7 @@ impl Census {
     }
 
     /// Hosts that fall silent together point to the network, or to this member. Fenced ones do not count.
-    fn are_most_silent(&self, all: &Tables, now: When) -> bool {
+    fn are_most_silent(&self, all: &Tables, now: Timestamp) -> bool {
         let is_retired = |h: &&Host| !h.up && now.since(h.since) > LONG_DOWN && !has_servers(all, &h.name);
         let unfenced = self.late.iter().filter(|h| !all.is_fencing(&h.name));
         let (retired, silent): (Vec<_>, Vec<_>) = unfenced.partition(is_retired);
@@ -136,13 +136,13 @@ pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFail
         .chain(all.holds.iter().map(|hold| &hold.source))
         .collect();
     for host in concerned.into_iter().filter_map(|name| all.hosts.get(name)).cloned().collect::<Vec<_>>() {
-        let (name, at) = (host.name.as_str(), When::from(now));
+        let (name, at) = (host.name.as_str(), Timestamp::from(now));
         let has_failed = silence(name) >= options.timeout;
         match state.compute.fences.get(name).cloned() {
             Some(mut fence) if fence.phase >= Phase::Raising => {
                 fence.restarts =
                     options.enabled && (fence.restarts || has_failed && fence.addresses.is_some());
-                let is_back = hosts.was_heard_within(now, name, LATE) && !host.forced_down;
+                let is_back = hosts.has_heartbeat_within(now, name, LATE) && !host.forced_down;
                 follow(state, fence, is_back, at);
             }
             _ if is_overdue(&state.compute, &host, at) => request(state, &host, at),
@@ -156,7 +156,7 @@ pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFail
 }
 
 /// True when the host's agent has had its time to make a fence needless.
-fn is_overdue(all: &Tables, host: &Host, now: When) -> bool {
+fn is_overdue(all: &Tables, host: &Host, now: Timestamp) -> bool {
     !host.up && all.is_fence_awaited(&host.name)
         || all.holds.by(HoldsBy::Source(&host.name)).any(|hold| now.since(hold.since) >= LATE)
 }
@@ -167,22 +167,25 @@ fn save(state: &mut State, fence: Fence) {
     }
 }
 
-fn enter(state: &mut State, fence: Fence, phase: Phase, now: When) {
-    save(state, Fence { phase, since: now, trouble: None, ..fence });
+fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
+    save(state, Fence { phase, since: now, last_error: None, ..fence });
 }
 
 /// Has a host probed, unless that is under way or done.
-fn suspect(state: &mut State, host: &str, now: When) {
+fn suspect(state: &mut State, host: &str, now: Timestamp) {
     let own = own_addresses(&state.compute, host);
-    let (addresses, trouble) = (own.clone().ok(), own.err());
+    let (addresses, error) = (own.clone().ok(), own.err());
     if state.compute.fences.get(host).is_none_or(|fence| fence.addresses != addresses) {
         let (host, phase, clusters) = (host.to_owned(), Phase::Suspected, BTreeMap::new());
-        save(state, Fence { host, phase, since: now, addresses, restarts: false, trouble, clusters });
+        save(
+            state,
+            Fence { host, phase, since: now, addresses, restarts: false, last_error: error, clusters },
+        );
     }
 }
 
 /// Fences a host for an evacuation.
-pub fn request(state: &mut State, host: &Host, now: When) {
+pub fn request(state: &mut State, host: &Host, now: Timestamp) {
     if state.compute.is_fencing(&host.name) {
         return;
     }
@@ -190,16 +193,16 @@ pub fn request(state: &mut State, host: &Host, now: When) {
     let Some(fence) = state.compute.fences.get(&host.name).cloned() else { return };
     if fence.phase == Phase::Unreachable || fence.addresses.is_none() && host.forced_down {
         raise(state, fence, now);
-    } else if let Some(why) = &fence.trouble {
+    } else if let Some(why) = &fence.last_error {
         evacuate::explain_wait(state, &host.name, why, now);
     }
 }
 
-fn raise(state: &mut State, fence: Fence, now: When) {
+fn raise(state: &mut State, fence: Fence, now: Timestamp) {
     if let Some(host) = state.compute.hosts.get(&fence.host).filter(|host| host.up).cloned() {
         state.compute.hosts.put(Host { up: false, since: now, ..host });
     }
-    others::host_lives(state, &fence.host, false);
+    other_services::host_lives(state, &fence.host, false);
     enter(state, fence, Phase::Raising, now);
 }
 
@@ -211,7 +214,7 @@ fn servers<'s>(all: &'s Tables, host: &str) -> impl Iterator<Item = &'s Server> 
 
 /// No guest of the host can write to the cloud's own cluster any more. The host hears of no further disk, so
 /// the other clusters that need a fence are known now.
-fn raised(state: &mut State, mut fence: Fence, now: When) {
+fn raised(state: &mut State, mut fence: Fence, now: Timestamp) {
     let host = fence.host.clone();
     for s in servers(&state.compute, &host) {
         for fsid in tasks::images(state, s).into_iter().filter_map(|(at, _)| at.pool.account.cluster) {
@@ -219,7 +222,7 @@ fn raised(state: &mut State, mut fence: Fence, now: When) {
         }
     }
     enter(state, fence, Phase::Raised, now);
-    others::host_removed(state, &host);
+    other_services::host_removed(state, &host);
     let all = &mut state.compute;
     let leftover = |s: &Server| Leftover {
         host: host.clone(),
@@ -238,14 +241,14 @@ fn raised(state: &mut State, mut fence: Fence, now: When) {
 }
 
 /// The servers whose copies on the host can write nowhere go on without it.
-fn release(state: &mut State, host: &str, now: When) {
+fn release(state: &mut State, host: &str, now: Timestamp) {
     let all = &mut state.compute;
     for server in all.holds.by(HoldsBy::Source(host)).map(|hold| hold.server.clone()).collect::<Vec<_>>() {
         if all.is_fenced_for(host, &server) {
             all.release_hold(&server, host);
         }
     }
-    live::host_fenced(state, host, now);
+    live_migration::host_fenced(state, host, now);
     tasks::without(state, host, now);
     if state.compute.fences.get(host).is_some_and(|fence| fence.restarts) {
         evacuate::restart_all(state, host, now);
@@ -253,7 +256,7 @@ fn release(state: &mut State, host: &str, now: When) {
 }
 
 /// Takes a fence that can no longer be called off a step further.
-fn follow(state: &mut State, fence: Fence, is_back: bool, now: When) {
+fn follow(state: &mut State, fence: Fence, is_back: bool, now: Timestamp) {
     let host = fence.host.clone();
     if fence.restarts && fence.phase >= Phase::Raised {
         evacuate::restart_all(state, &host, now);
@@ -269,7 +272,7 @@ fn follow(state: &mut State, fence: Fence, is_back: bool, now: When) {
 }
 
 /// The order of a fence for one cluster.
-fn order(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<Order> {
+fn fence_job(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<JobSpec> {
     let phase = match cluster {
         // The last one, so that the host stays fenced while any blocklist has it.
         None if fence.phase == Phase::Lifting && !fence.clusters.is_empty() => return None,
@@ -280,29 +283,29 @@ fn order(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<Order> {
             (_, false) => Phase::Raising,
         },
     };
-    let order = match (phase, fence.addresses.clone()) {
+    let spec = match (phase, fence.addresses.clone()) {
         (Phase::Suspected, Some(addresses)) => {
             let is_members = |ip: IpAddr| addresses.contains(&ip);
             let has_member =
                 state.members.members.iter().any(|m| is_members(m.api.ip()) || is_members(m.peer.ip()));
             let spare_if_alive = has_member || !state.compute.is_fence_awaited(&fence.host);
-            FenceOrder::Probe { addresses, spare_if_alive }
+            FenceJob::Probe { addresses, spare_if_alive }
         }
-        (Phase::Raising, Some(addresses)) => FenceOrder::Raise(cluster.clone(), addresses),
+        (Phase::Raising, Some(addresses)) => FenceJob::Raise(cluster.clone(), addresses),
         (Phase::Raising, None) => {
-            return Some(Order::Disks(DiskOrder::Fence(disks(state, &fence.host, cluster))));
+            return Some(JobSpec::Disks(DiskJob::Fence(disks(state, &fence.host, cluster))));
         }
-        (Phase::Lifting, addresses) => FenceOrder::Lift(cluster.clone(), addresses.unwrap_or_default()),
+        (Phase::Lifting, addresses) => FenceJob::Lift(cluster.clone(), addresses.unwrap_or_default()),
         _ => return None,
     };
-    Some(Order::Fence(order))
+    Some(JobSpec::Fence(spec))
 }
 
 /// The disks in a cluster that only this host's guests may have open.
 fn disks(state: &State, host: &str, cluster: &ClusterId) -> Vec<Location> {
     let is_held = |s: &Server| state.compute.holds.get(&s.id).is_some_and(|hold| hold.source == host);
-    let is_only_here = |s: &Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
-    let own = servers(&state.compute, host).filter(|s| is_held(s) || is_only_here(s));
+    let is_only_on_host = |s: &Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
+    let own = servers(&state.compute, host).filter(|s| is_held(s) || is_only_on_host(s));
     own.flat_map(|s| tasks::unshared_disks(state, s)).filter(|at| at.cluster() == cluster).collect()
 }
 
@@ -319,31 +322,33 @@ fn parse_job_key(key: &str) -> Option<(&str, ClusterId)> {
 /// Adds the orders of fences. One that changes with other records than its own follows at the next tick.
 pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
     let fences = &state.compute.fences;
-    let orders_of = |host: &str| -> Vec<(String, Option<Order>)> {
+    let specs_of = |host: &str| -> Vec<(String, Option<JobSpec>)> {
         let clusters = state.storage().clusters.keys().cloned().map(Some).chain([None]);
-        clusters.map(|c| (job_key(host, &c), fences.get(host).and_then(|f| order(state, f, &c)))).collect()
+        clusters
+            .map(|c| (job_key(host, &c), fences.get(host).and_then(|f| fence_job(state, f, &c))))
+            .collect()
     };
     match update {
         JobUpdate::All(jobs) => {
-            let orders = fences.iter().flat_map(|fence| orders_of(&fence.host));
-            jobs.extend(orders.filter_map(|(key, order)| Some(Job { key, order: order? })));
+            let specs = fences.iter().flat_map(|fence| specs_of(&fence.host));
+            jobs.extend(specs.filter_map(|(key, spec)| Some(Job { key, spec: spec? })));
         }
-        JobUpdate::Only(orders) => {
+        JobUpdate::Only(specs) => {
             let ended = changes.ended_jobs.iter().filter_map(|key| Some(parse_job_key(key)?.0));
-            orders.extend(changes.of::<Fence>().chain(ended).flat_map(orders_of));
+            specs.extend(changes.of::<Fence>().chain(ended).flat_map(specs_of));
         }
     }
 }
 
 /// Takes the result of an order for another cluster than the cloud's own.
-fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: &Outcome, now: When) {
+fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: &JobOutcome, now: Timestamp) {
     let host = fence.host.clone();
-    if let Outcome::Failed { why, .. } = outcome {
+    if let JobOutcome::Failed { why, .. } = outcome {
         let why = format!("in cluster {fsid}: {why}");
         evacuate::explain_wait(state, &host, &why, now);
-        return save(state, Fence { trouble: Some(why), ..fence });
+        return save(state, Fence { last_error: Some(why), ..fence });
     }
-    fence.trouble = None;
+    fence.last_error = None;
     if fence.phase == Phase::Lifting {
         fence.clusters.remove(&fsid);
         return save(state, fence);
@@ -354,10 +359,10 @@ fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: 
 }
 
 /// Takes the result of one of them.
-pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
+pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
     let Some((host, cluster)) = parse_job_key(&job.key) else { return };
-    let is_wanted = |fence: &&Fence| order(state, fence, &cluster).as_ref() == Some(&job.order);
-    let Some(fence) = state.compute.fences.get(host).filter(is_wanted).cloned() else { return };
+    let is_desired = |fence: &&Fence| fence_job(state, fence, &cluster).as_ref() == Some(&job.spec);
+    let Some(fence) = state.compute.fences.get(host).filter(is_desired).cloned() else { return };
     if let Some(fsid) = cluster {
         return cluster_finished(state, fence, fsid, outcome, now);
     }
@@ -365,12 +370,12 @@ pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
     let is_forced = is_awaited && state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
     match (outcome, fence.phase) {
         // The administrator vouches for the rest.
-        (Outcome::Failed { again: false, .. }, Phase::Suspected) if is_forced => {
+        (JobOutcome::Failed { again: false, .. }, Phase::Suspected) if is_forced => {
             raise(state, Fence { addresses: None, ..fence }, now);
         }
-        (Outcome::Failed { why, .. }, _) => {
+        (JobOutcome::Failed { why, .. }, _) => {
             evacuate::explain_wait(state, &fence.host, why, now);
-            save(state, Fence { trouble: Some(why.clone()), ..fence });
+            save(state, Fence { last_error: Some(why.clone()), ..fence });
         }
         (_, Phase::Suspected) if is_awaited => raise(state, fence, now),
         (_, Phase::Suspected) => enter(state, fence, Phase::Unreachable, now),
@@ -380,7 +385,7 @@ pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
             state.compute.touch(&fence.host);
             // Its servers need their ports at once.
             if let Some(host) = state.compute.hosts.get(&fence.host).cloned() {
-                others::host_is(state, now, &host);
+                other_services::host_is(state, now, &host);
             }
         }
     }

@@ -4,10 +4,10 @@
 //! Nova ignores some filters for members before 2.83. Here they work in all versions, unless they tell of
 //! hosts.
 
-use crate::{others, place, query, view};
+use crate::{other_services, query, scheduler, view};
 use cloud_state::compute::{Server, ServersBy};
 use cloud_state::list::Candidates;
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use http_core::query::{TagFilter, boolean, invalid, parse_bool, unsigned};
 use http_core::{Fault, time};
 use regex_lite::Regex;
@@ -71,11 +71,13 @@ fn pattern(key: &str, text: &str, field: fn(&State, &Server) -> Option<String>) 
 }
 
 /// A time of day to the second, or a pattern for the form that Nova's database prints: `2026-01-02 03:04:05`.
-fn at_time(key: &str, text: &str, field: fn(&Server) -> Option<When>) -> Result<Filter, Fault> {
-    if let Some(wanted) = time::parse_bound(text).filter(|_| text.contains('T')).map(When::from) {
-        return Ok(Box::new(move |_, s| field(s).map(When::whole_seconds) == Some(wanted.whole_seconds())));
+fn at_time(key: &str, text: &str, field: fn(&Server) -> Option<Timestamp>) -> Result<Filter, Fault> {
+    if let Some(wanted) = time::parse_bound(text).filter(|_| text.contains('T')).map(Timestamp::from) {
+        return Ok(Box::new(move |_, s| {
+            field(s).map(Timestamp::whole_seconds) == Some(wanted.whole_seconds())
+        }));
     }
-    let (regex, printed) = (regex(key, text)?, |t: When| t.seconds().replace('T', " ").replace('Z', ""));
+    let (regex, printed) = (regex(key, text)?, |t: Timestamp| t.seconds().replace('T', " ").replace('Z', ""));
     Ok(Box::new(move |_, s| field(s).is_some_and(|t| regex.is_match(&printed(t)))))
 }
 
@@ -102,7 +104,7 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         }
         "node" | "hypervisor_hostname" if is_admin => pattern(key, &text, |_, s| s.host.clone())?,
         "availability_zone" => pattern(key, &text, |state, s| {
-            s.host.as_ref().map(|h| place::zone(&state.compute, h)).or_else(|| s.zone.clone())
+            s.host.as_ref().map(|h| scheduler::zone(&state.compute, h)).or_else(|| s.zone.clone())
         })?,
         "created_at" => at_time(key, &text, |s| Some(s.created))?,
         "launched_at" => at_time(key, &text, |s| s.launched)?,
@@ -114,7 +116,7 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
             let (regex, is_v6) = (regex(key, &text)?, key == "ip6");
             Box::new(move |state, s| {
                 let mut addresses =
-                    others::addresses(state, s, false).into_values().flatten().map(|a| a.addr);
+                    other_services::addresses(state, s, false).into_values().flatten().map(|a| a.addr);
                 addresses.any(|a| a.contains(':') == is_v6 && regex.is_match(&a))
             })
         }
@@ -151,13 +153,13 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
 
 /// The statuses that are asked for; `None` for all. Unknown ones match nothing.
 fn statuses(ctx: &Ctx<'_>) -> Result<Option<Vec<String>>, Fault> {
-    let asked = ctx.request.query_all("status");
+    let requested = ctx.request.query_all("status");
     let known: Vec<String> =
-        asked.iter().map(|s| s.to_uppercase()).filter(|s| is_among(STATUSES, s)).collect();
-    if !asked.is_empty() && known.is_empty() && ctx.is_from(38) {
+        requested.iter().map(|s| s.to_uppercase()).filter(|s| is_among(STATUSES, s)).collect();
+    if !requested.is_empty() && known.is_empty() && ctx.is_from(38) {
         return Err(Fault::bad_request("Invalid status value"));
     }
-    Ok((!asked.is_empty()).then_some(known))
+    Ok((!requested.is_empty()).then_some(known))
 }
 
 /// The servers that a request may list, and a test for its filters.
@@ -168,8 +170,8 @@ pub fn select<'s>(
     let (request, is_admin) = (ctx.request, ctx.caller().has("admin"));
     let is_all = request.switch("all_tenants")?;
     if is_all && !is_admin {
-        let says = "Policy doesn't allow os_compute_api:servers:detail:get_all_tenants to be performed.";
-        return Err(Fault::forbidden(says));
+        let message = "Policy doesn't allow os_compute_api:servers:detail:get_all_tenants to be performed.";
+        return Err(Fault::forbidden(message));
     }
     let mut filters = Vec::new();
     for (key, text) in request.queries().collect::<BTreeMap<_, _>>() {
@@ -177,14 +179,14 @@ pub fn select<'s>(
     }
     let (statuses, changes) = (statuses(ctx)?, query::changes(ctx)?);
     let tags = if ctx.is_from(26) { TagFilter::of(request) } else { TagFilter::default() };
-    let asks_deleted = statuses.iter().flatten().any(|s| s == "DELETED");
-    if asks_deleted && !is_admin {
+    let includes_deleted = statuses.iter().flatten().any(|s| s == "DELETED");
+    if includes_deleted && !is_admin {
         return Err(Fault::forbidden("Only administrators may list deleted instances"));
     }
     // Whether deleted servers are listed, or the others; `None` for both.
     let deleted = match request.query("deleted").filter(|_| is_admin).map(|t| parse_bool(&t) == Some(true)) {
         Some(true) => Some(true),
-        _ if asks_deleted => None,
+        _ if includes_deleted => None,
         None if changes.is_some() => None,
         _ => Some(false),
     };

@@ -6,7 +6,7 @@ use cloud_api::compute::flavors::{self as api, CreateFlavor, FlavorResponse, Upd
 use cloud_api::{Accepted, Success};
 use cloud_state::compute::{Flavor, FlavorsBy};
 use cloud_state::list::{Candidates, page};
-use cloud_state::{Ctx, Halt, Reply, State, When};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -121,7 +121,7 @@ pub fn create(
         is_public: new.is_public.unwrap_or(true),
         specs: BTreeMap::new(),
         projects: Vec::new(),
-        created: When::from(ctx.now),
+        created: Timestamp::from(ctx.now),
     };
     let all = &mut state.compute.flavors;
     if all.get(&flavor.id).is_some() {
@@ -243,19 +243,19 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             return Err(Fault::conflict("Can not add access to a public flavor.").into());
         }
         "addTenantAccess" if flavor.projects.contains(&project) => {
-            let says = format!(
+            let message = format!(
                 "Flavor access already exists for flavor {} and project {project} combination.",
                 flavor.id
             );
-            return Err(Fault::conflict(says).into());
+            return Err(Fault::conflict(message).into());
         }
         "addTenantAccess" if state.identity.projects.get(&project).is_none() => {
             return Err(Fault::bad_request(format!("Project ID {project} is not a valid project.")).into());
         }
         "addTenantAccess" => flavor.projects.push(project),
         "removeTenantAccess" if !flavor.projects.contains(&project) => {
-            let says = format!("Flavor access not found for {} / {project} combination.", flavor.id);
-            return Err(Fault::not_found(says).into());
+            let message = format!("Flavor access not found for {} / {project} combination.", flavor.id);
+            return Err(Fault::not_found(message).into());
         }
         "removeTenantAccess" => flavor.projects.retain(|p| *p != project),
         other => return Err(Fault::bad_request(format!("There is no such action: {other}")).into()),

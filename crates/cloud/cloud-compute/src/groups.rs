@@ -2,7 +2,7 @@
 
 use crate::{input, query, quotas};
 use cloud_state::compute::{Group, GroupsBy, ServersBy, Tables};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
@@ -88,7 +88,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         most: most.and_then(|n| u32::try_from(n).ok()),
         project,
         user,
-        created: When::from(ctx.now),
+        created: Timestamp::from(ctx.now),
     };
     let answer = Answer::json(200, &json!({"server_group": json(ctx, &state.compute, &group)}));
     state.compute.groups.put(group);

@@ -1,9 +1,9 @@
 //! What a server's guest is told about itself: its host name, metadata and config drive.
 
-use crate::others;
+use crate::other_services;
 use cloud_api::compute::fields::LABEL_MAX;
 use cloud_state::State;
-use cloud_state::compute::{Disk, DiskOrder, GuestRecord, ImageProperties, Plug, Server, Source, Step};
+use cloud_state::compute::{Disk, DiskJob, GuestRecord, ImageProperties, Plug, Server, Source, Step};
 use cloud_state::table::Row;
 use host_state::Guest;
 
@@ -14,7 +14,7 @@ pub fn begin(state: &mut State, s: &Server) {
     }
     let record = GuestRecord {
         ec2_id: Some(format!("i-{:08x}", s.number)),
-        image: s.image.as_deref().and_then(|id| others::image_properties(state, id)),
+        image: s.image.as_deref().and_then(|id| other_services::image_properties(state, id)),
         password: None,
         ..state.compute.guest_record(&s.id)
     };
@@ -24,13 +24,13 @@ pub fn begin(state: &mut State, s: &Server) {
 /// The properties of the image that the server's local root disk was made of.
 pub fn image(state: &State, s: &Server) -> Option<ImageProperties> {
     let recorded = state.compute.guests.get(&s.id).and_then(|record| record.image.clone());
-    recorded.or_else(|| others::image_properties(state, s.image.as_deref()?))
+    recorded.or_else(|| other_services::image_properties(state, s.image.as_deref()?))
 }
 
 /// A property of the image that the server's root disk or boot volume was made of.
 pub fn image_property(state: &State, s: &Server, key: &str) -> Option<String> {
     match s.disks.first().and_then(Disk::volume) {
-        Some(volume) => others::volume_image(state, volume).remove(key),
+        Some(volume) => other_services::volume_image(state, volume).remove(key),
         None => image(state, s)?.properties.remove(key),
     }
 }
@@ -42,7 +42,7 @@ pub fn is_windows(state: &State, s: &Server) -> bool {
 /// The facts that only the metadata have. The host's hypervisor needs none of them.
 pub fn metadata(state: &State, s: &Server) -> Guest {
     let record = state.compute.guests.get(&s.id);
-    let (floating_ip, security_groups) = others::exposure(state, s);
+    let (floating_ip, security_groups) = other_services::exposure(state, s);
     Guest {
         ec2_id: record.and_then(|r| r.ec2_id.clone()),
         password: record.and_then(|r| r.password.clone()),
@@ -78,7 +78,7 @@ pub fn add_config_drive(state: &State, s: &mut Server) {
 /// The step that writes the server's config drive anew, if it has one. The guest must not run meanwhile.
 pub fn write_config_drive(s: &Server) -> Option<Step> {
     let name = config_drive_name(s);
-    s.config_drive.then_some(Step::Disks(DiskOrder::Config { name, bytes: [], content: None }))
+    s.config_drive.then_some(Step::Disks(DiskJob::Config { name, bytes: [], content: None }))
 }
 
 /// A host name made of a server's name, as Nova makes it. `suffix` tells the servers of one request apart.

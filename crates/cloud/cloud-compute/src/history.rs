@@ -5,7 +5,7 @@ use cloud_api::Success;
 use cloud_api::compute::history as api;
 use cloud_state::compute::{Action, Server};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use http_core::Fault;
 use std::time::Duration;
 use types::Utime;
@@ -21,7 +21,7 @@ pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) -> Stri
     // An operator's command has no id.
     let request =
         if initiator.is_none() { format!("req-{}", ctx.new_uuid()) } else { ctx.request.id.clone() };
-    record(state, s, action, request, initiator, When::from(ctx.now))
+    record(state, s, action, request, initiator, Timestamp::from(ctx.now))
 }
 
 /// The same without a request. `initiator` is a user and a project.
@@ -31,7 +31,7 @@ pub fn record(
     action: &str,
     request: String,
     initiator: Option<(String, String)>,
-    now: When,
+    now: Timestamp,
 ) -> String {
     let (user, project) = initiator.unwrap_or_default();
     let row = Action {
@@ -56,7 +56,7 @@ pub fn record(
 }
 
 /// It has ended, or failed for this reason.
-pub fn end(state: &mut State, key: &str, now: When, failed: Option<String>) {
+pub fn end(state: &mut State, key: &str, now: Timestamp, failed: Option<String>) {
     if let Some(row) = state.compute.actions.get(key).cloned() {
         state.compute.actions.put(Action { ended: Some(now), failed, ..row });
     }
@@ -66,13 +66,13 @@ pub fn end(state: &mut State, key: &str, now: When, failed: Option<String>) {
 ///
 /// Release 0.3 could begin a resize with the snapshot of an earlier move that nobody had confirmed. After
 /// such a move, no skew is allowed for: a disk that is wrongly not rolled back loses nothing.
-pub fn revert_limit(state: &State, server: &str) -> When {
+pub fn revert_limit(state: &State, server: &str) -> Timestamp {
     let prefix = format!("{server}/");
     let rows: Vec<&Action> = state.compute.actions.starting(&prefix).collect();
     let is_move = |row: &Action| matches!(row.action.as_str(), "resize" | "migrate");
     let is_end = |row: &Action| matches!(row.action.as_str(), "create" | "confirmResize" | "revertResize");
     let mut earlier = rows.into_iter().rev().skip_while(|row| row.action != "revertResize");
-    let Some(resize) = earlier.find(|row| is_move(row)) else { return When::MAX };
+    let Some(resize) = earlier.find(|row| is_move(row)) else { return Timestamp::MAX };
     match earlier.find(|row| is_move(row) || is_end(row)) {
         Some(row) if is_end(row) && row.failed.is_none() => {
             let begun = Duration::from_micros(resize.begun.as_micros());
@@ -137,7 +137,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ActionResponse>
     let event = api::ActionEvent {
         event: format!("compute_{}", a.action),
         start_time: a.begun.micros(),
-        finish_time: a.ended.map(When::micros),
+        finish_time: a.ended.map(Timestamp::micros),
         result: a.ended.map(|_| if a.failed.is_some() { "Error" } else { "Success" }.to_owned()),
         traceback: is_admin.then(|| a.failed.clone()),
         host_id: common::host_id(&a.project, a.host.as_deref()),

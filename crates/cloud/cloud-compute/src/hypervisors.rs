@@ -1,12 +1,12 @@
 //! Hosts as administrators see them: `os-hypervisors` and `os-services`.
 
-use crate::place::{self, used};
-use crate::{common, input, others, query, tasks};
+use crate::scheduler::{self, used};
+use crate::{common, input, other_services, query, tasks};
 use cloud_api::Success;
 use cloud_api::compute::service::{Uptime, UptimeResponse};
 use cloud_state::compute::{AggregatesBy, Host, HostsBy, ServersBy, Tables, Used};
-use cloud_state::{Ctx, Halt, Reply, State, When};
-use host_state::About;
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
+use host_state::QuestionKind;
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 use serde_json::{Value, json};
@@ -147,7 +147,10 @@ pub fn uptime(ctx: &Ctx<'_>, state: &State) -> Result<Success<UptimeResponse>, H
         return Err(Fault::bad_request(format!("Compute service of {} is unavailable.", h.name)).into());
     }
     let hypervisor = Uptime {
-        uptime: common::ask(ctx, &h.name, "", About::Uptime)?.as_str().unwrap_or_default().to_owned(),
+        uptime: common::query_host(ctx, &h.name, "", QuestionKind::Uptime)?
+            .as_str()
+            .unwrap_or_default()
+            .to_owned(),
         number: h.number,
         uuid: h.uuid.clone(),
         hypervisor_hostname: h.name.clone(),
@@ -176,7 +179,7 @@ const BINARY: &str = "nova-compute";
 
 fn service(ctx: &Ctx<'_>, all: &Tables, h: &Host) -> Value {
     let mut one = json!({
-        "binary": BINARY, "host": h.name, "id": id(ctx, h.number, &h.service), "zone": place::zone(all, &h.name),
+        "binary": BINARY, "host": h.name, "id": id(ctx, h.number, &h.service), "zone": scheduler::zone(all, &h.name),
         "status": if h.enabled { "enabled" } else { "disabled" }, "state": if h.is_up() { "up" } else { "down" },
         "updated_at": h.since.micros(), "disabled_reason": h.disabled_reason,
     });
@@ -197,11 +200,11 @@ pub fn services(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 fn changed(ctx: &Ctx<'_>, state: &mut State, h: Host, shown: Value) -> Answer {
     let (name, is_down) = (h.name.clone(), h.forced_down);
-    others::host_lives(state, &name, h.is_up());
-    state.compute.hosts.put(Host { since: When::from(ctx.now), ..h });
+    other_services::host_lives(state, &name, h.is_up());
+    state.compute.hosts.put(Host { since: Timestamp::from(ctx.now), ..h });
     if is_down {
         cloud_network::fail_over(state, &name);
-        tasks::without(state, &name, When::from(ctx.now));
+        tasks::without(state, &name, Timestamp::from(ctx.now));
     }
     Answer::json(200, &json!({"service": shown}))
 }
@@ -261,9 +264,9 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::not_found(format!("Service {id} could not be found.")).into());
     };
     if state.compute.servers.by(ServersBy::Host(&h.name)).next().is_some() {
-        let says = "Unable to delete compute service that is hosting instances. Migrate or delete the instances \
+        let message = "Unable to delete compute service that is hosting instances. Migrate or delete the instances \
                     first.";
-        return Err(Fault::conflict(says).into());
+        return Err(Fault::conflict(message).into());
     }
     if state.compute.is_fence_awaited(&h.name) {
         return Err(
@@ -280,10 +283,10 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.compute.stamps.remove(&h.name);
     state.compute.host_cpus.remove(&h.name);
     state.compute.hosts.remove(&h.name);
-    others::host_removed(state, &h.name);
+    other_services::host_removed(state, &h.name);
     Ok(Answer::empty(204))
 }
 /// The zones that servers can ask for.
 pub fn has_zone(all: &Tables, zone: &str) -> bool {
-    all.hosts.iter().any(|h| place::zone(all, &h.name) == zone)
+    all.hosts.iter().any(|h| scheduler::zone(all, &h.name) == zone)
 }

@@ -1,6 +1,6 @@
 //! The volumes that an image lists in its property `block_device_mapping`, for a new server.
 
-use crate::{input, others};
+use crate::{input, other_services};
 use cloud_api::compute::create::{BlockDevice, DestinationType, NewServer, SourceType};
 use cloud_api::{Minor, Parse};
 use cloud_image::of_servers::{self, VolumeMapping};
@@ -39,7 +39,7 @@ pub fn add(ctx: &Ctx<'_>, state: &State, request: &mut NewServer) -> Result<u64,
     let mut listed = listed.iter().map(block_device).collect::<Result<Vec<_>, _>>()?;
     let mut min_ram_mib = 0;
     if let Some(root) = listed.iter_mut().find(|d| is_root(d)) {
-        min_ram_mib = others::image_properties(state, &id).map_or(0, |image| image.min_ram_mib);
+        min_ram_mib = other_services::image_properties(state, &id).map_or(0, |image| image.min_ram_mib);
         request.image = None;
         let replaced = image_root.map(|n| own.remove(n));
         if let Some(wanted) = replaced.filter(|d| d.destination_type == Some(DestinationType::Volume)) {

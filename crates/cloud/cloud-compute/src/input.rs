@@ -8,10 +8,10 @@ use std::ops::RangeInclusive;
 
 /// The refusal of a part of a request.
 pub fn refusal(Invalid { field, value, reason, is_in_query, .. }: Invalid) -> Fault {
-    let place = if is_in_query { "query parameters" } else { "field/attribute" };
+    let location = if is_in_query { "query parameters" } else { "field/attribute" };
     Fault::bad_request(match field {
-        Some(field) => format!("Invalid input for {place} {field}. Value: {value}. {reason}"),
-        None if is_in_query => format!("Invalid input for {place}. {reason}"),
+        Some(field) => format!("Invalid input for {location} {field}. Value: {value}. {reason}"),
+        None if is_in_query => format!("Invalid input for {location}. {reason}"),
         None => reason,
     })
 }

@@ -8,7 +8,7 @@ use cloud_api::compute::keypairs::{self as api, CreateKeyPair, CreateKeyPairResp
 use cloud_api::{Accepted, Created, NoContent, Response, Success};
 use cloud_route::Either;
 use cloud_state::compute::KeyPair;
-use cloud_state::{Ctx, Done, Halt, State, When, Work};
+use cloud_state::{Ctx, Halt, State, Timestamp, Work, WorkResult};
 use http_core::Fault;
 use md5::{Digest, Md5};
 use tls_core::work::{Output, Work as TlsWork};
@@ -36,8 +36,8 @@ fn invalid_key(why: KeyError) -> Fault {
 fn generate(ctx: &Ctx<'_>, user: &str, key_type: KeyType) -> Result<(String, Option<String>), Halt> {
     let work = TlsWork::KeyPair { user: user.to_owned(), is_x509: key_type == KeyType::X509 };
     match ctx.work(Work::Tls(work))? {
-        Done::Tls(Ok(Output::KeyPair(pair))) => Ok((pair.chain, Some(pair.key))),
-        Done::Tls(Err(why)) => Err(Fault::new(500, format!("No key could be made: {why}.")).into()),
+        WorkResult::Tls(Ok(Output::KeyPair(pair))) => Ok((pair.chain, Some(pair.key))),
+        WorkResult::Tls(Err(why)) => Err(Fault::new(500, format!("No key could be made: {why}.")).into()),
         _ => unreachable!("a result fits its work"),
     }
 }
@@ -132,7 +132,7 @@ pub fn create(
     };
     let kind = key_type.as_str().to_owned();
     let fingerprint = fingerprint(key_type, &public).map_err(invalid_key)?;
-    let (number, created) = (state.compute.number("keypair"), When::from(ctx.now));
+    let (number, created) = (state.compute.number("keypair"), Timestamp::from(ctx.now));
     let key = KeyPair { user, name, kind, public, fingerprint, number, created };
     let keypair = api::CreatedKeyPair { summary: summary(&key), user_id: key.user.clone(), private_key };
     state.compute.keys.put(key);

@@ -45,14 +45,14 @@ mod groups;
 mod guest;
 mod hardware;
 mod history;
-mod house;
+mod housekeeping;
 mod hypervisors;
 mod image_volumes;
 mod input;
 mod keys;
 mod level;
 mod lists;
-mod live;
+mod live_migration;
 mod local_disks;
 mod logins;
 mod mapping;
@@ -61,9 +61,8 @@ mod migration_api;
 mod migrations;
 mod moves;
 mod operator;
-mod others;
+mod other_services;
 mod password;
-mod place;
 mod policy;
 pub mod public_keys;
 mod query;
@@ -72,6 +71,7 @@ mod reset;
 mod resize;
 mod restores;
 mod routes;
+mod scheduler;
 mod servers;
 mod snapshots;
 mod steward;
@@ -82,21 +82,21 @@ mod usage;
 mod versions;
 mod view;
 
-pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FenceOrder, FileSystem, NewDisk};
+pub use cloud_state::compute::{BEFORE_RESIZE, DiskJob, FenceJob, FileSystem, NewDisk};
 pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
 pub use drain::{DrainProgress, DrainReport, drain, enable, is_back_from_drain};
 pub use hardware::cpu::follow_cloud_conf;
 pub use hardware::{HostSettings, HostsReport};
-pub use house::keep_house;
+pub use housekeeping::housekeeping;
 pub use level::finalize;
 pub use logins::follow as follow_logins;
 pub use metrics::GAUGES;
 pub use operator::images;
-pub use place::{VCPU_RATIO, used};
+pub use scheduler::{VCPU_RATIO, used};
 pub use versions::Alias;
 
 use cloud_state::feed::Changes;
-use cloud_state::jobs::{Job, JobUpdate, Outcome};
+use cloud_state::jobs::{Job, JobOutcome, JobUpdate};
 use cloud_state::{Service, State};
 use http_core::Form;
 use types::Utime;
@@ -107,7 +107,7 @@ fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
     update
 }
 
-fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
+fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     tasks::finished(state, now, job, outcome);
     fence::finished(state, now.into(), job, outcome);
     restores::finished(state, now.into(), job, outcome);

@@ -5,7 +5,7 @@
 
 use crate::{formats, hardware};
 use cloud_state::State;
-use cloud_state::compute::{Disk, DiskOrder, NewDisk, Plug, Server, Size, Source};
+use cloud_state::compute::{Disk, DiskJob, NewDisk, Plug, Server, Size, Source};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -19,12 +19,12 @@ fn added_name(s: &Server) -> String {
 }
 
 /// The own disks behind the root disk.
-fn others(s: &Server) -> impl Iterator<Item = &String> {
+fn extra_disks(s: &Server) -> impl Iterator<Item = &String> {
     s.disks.iter().skip(1).filter(|d| d.volume().is_none()).map(|d| &d.id)
 }
 
 fn ephemerals(s: &Server) -> Vec<&String> {
-    others(s).filter(|name| name.contains("_disk.eph") || **name == added_name(s)).collect()
+    extra_disks(s).filter(|name| name.contains("_disk.eph") || **name == added_name(s)).collect()
 }
 
 pub fn has_ephemeral(s: &Server) -> bool {
@@ -45,7 +45,7 @@ pub fn snapshotted(s: &Server) -> Vec<(String, u64)> {
 }
 
 fn add(state: &State, s: &mut Server, name: &str) -> Result<(), Fault> {
-    if !others(s).any(|other| other == name) {
+    if !extra_disks(s).any(|other| other == name) {
         let (id, source, target) =
             (name.to_owned(), Source::Own(name.to_owned()), hardware::next_target(state, s)?);
         s.disks.push(Disk { id, target, source, tag: None, plug: Plug::Coming, grown: None });
@@ -60,14 +60,9 @@ fn remove(s: &mut Server, name: &str) {
 
 /// Lists the blank disks that the size `to` gives a server of the size `from`. Returns the orders that make
 /// and remove their images, for when the guest is off.
-pub fn fit_blank_disks(
-    state: &State,
-    s: &mut Server,
-    from: &Size,
-    to: &Size,
-) -> Result<Vec<DiskOrder>, Fault> {
+pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) -> Result<Vec<DiskJob>, Fault> {
     let (swap, added) = (swap_name(s), added_name(s));
-    let has = |name: &String| others(s).any(|other| other == name);
+    let has = |name: &String| extra_disks(s).any(|other| other == name);
     let mut changes = Vec::new();
     // A server whose flavor has swap may have a volume for it.
     if from.swap_mib != to.swap_mib && (has(&swap) || from.swap_mib == 0) {
@@ -78,36 +73,36 @@ pub fn fit_blank_disks(
     if to.ephemeral_gib == 0 && has(&added) || to.ephemeral_gib > 0 && may_add {
         changes.push((added, to.ephemeral_gib << 30));
     }
-    let mut orders = Vec::new();
+    let mut jobs = Vec::new();
     for (name, bytes) in changes {
         if bytes == 0 {
             remove(s, &name);
-            orders.push(DiskOrder::Remove(vec![name]));
+            jobs.push(DiskJob::Remove(vec![name]));
             continue;
         }
         add(state, s, &name)?;
         let disks = vec![NewDisk { name, from: None, bytes, packing: None, format: None, anew: true }];
         formats::check_sizes(state, s, &disks)?;
-        orders.push(DiskOrder::Make(disks));
+        jobs.push(DiskJob::Make(disks));
     }
-    Ok(orders)
+    Ok(jobs)
 }
 
 /// The blank disks that an order makes.
-fn made_by(s: &Server, order: &DiskOrder) -> Vec<String> {
-    let DiskOrder::Make(disks) = order else { return Vec::new() };
+fn made_by(s: &Server, job: &DiskJob) -> Vec<String> {
+    let DiskJob::Make(disks) = job else { return Vec::new() };
     [swap_name(s), added_name(s)].into_iter().filter(|name| disks.iter().any(|d| d.name == *name)).collect()
 }
 
 /// Takes back what [`fit_blank_disks`] has listed for an order that never began. The server has its earlier
 /// size again.
-pub fn cancel(state: &State, s: &mut Server, order: &DiskOrder) -> Result<(), Fault> {
-    for name in made_by(s, order) {
+pub fn cancel(state: &State, s: &mut Server, job: &DiskJob) -> Result<(), Fault> {
+    for name in made_by(s, job) {
         if name == added_name(s) || s.size.swap_mib == 0 {
             remove(s, &name);
         }
     }
-    let is_removed = |name: &String| matches!(order, DiskOrder::Remove(names) if names.contains(name));
+    let is_removed = |name: &String| matches!(job, DiskJob::Remove(names) if names.contains(name));
     [swap_name(s), added_name(s)]
         .iter()
         .filter(|name| is_removed(name))
@@ -116,8 +111,8 @@ pub fn cancel(state: &State, s: &mut Server, order: &DiskOrder) -> Result<(), Fa
 
 /// The server goes on without the blank disks of an order that has failed, since it could not start with
 /// them. Returns their names.
-pub fn give_up(s: &mut Server, order: &DiskOrder) -> Vec<String> {
-    let names = made_by(s, order);
+pub fn give_up(s: &mut Server, job: &DiskJob) -> Vec<String> {
+    let names = made_by(s, job);
     names.iter().for_each(|name| remove(s, name));
     names
 }

@@ -3,7 +3,7 @@
 //! No blocklist stops a guest that goes through a gateway. So a host that is fenced, or has lost a server,
 //! loses its login. The next host does not start the guest before the gateways have confirmed that.
 
-use crate::others;
+use crate::other_services;
 use cloud_state::State;
 use cloud_state::compute::{Server, ServersBy};
 use std::collections::BTreeSet;
@@ -20,14 +20,14 @@ pub fn follow(state: &mut State) {
     for s in changed.filter(is_exported).cloned().collect::<Vec<_>>() {
         let hosts: BTreeSet<String> =
             s.hosts().filter(|host| !state.compute.is_fencing(host)).cloned().collect();
-        s.disks.iter().for_each(|d| others::admit_hosts(state, d, &hosts));
+        s.disks.iter().for_each(|d| other_services::admit_hosts(state, d, &hosts));
     }
 }
 
 /// Leads a host to the gateways, with its own logins, for those of a server's disks that go by iSCSI.
 pub fn add_sources(state: &State, s: &Server, host: &str, disks: &mut [host_state::Disk]) {
     for d in &s.disks {
-        if let Some(source) = others::iscsi_source(state, d, host)
+        if let Some(source) = other_services::iscsi_source(state, d, host)
             && let Some(disk) = disks.iter_mut().find(|disk| Some(disk.id.as_str()) == d.volume())
         {
             disk.source = Some(source);

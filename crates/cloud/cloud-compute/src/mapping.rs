@@ -1,7 +1,7 @@
 //! [`Mapping`]: the disks that a request wants, in all forms that clients send: `block_device_mapping_v2`,
 //! the older `block_device_mapping`, and an image alone.
 
-use crate::others::Origin;
+use crate::other_services::VolumeSource;
 use cloud_api::compute::create::{
     BlockDevice, DISKS_MAX, DestinationType, LegacyBlockDevice, NewServer, SourceType,
 };
@@ -14,7 +14,7 @@ const LOCAL_DISKS_MAX: usize = 20;
 
 /// Where the bytes of a disk shall be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Destination {
     /// In an image that goes with the server.
     Own,
     Volume,
@@ -23,8 +23,8 @@ pub enum Place {
 /// One disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mapping {
-    pub origin: Origin,
-    pub place: Place,
+    pub origin: VolumeSource,
+    pub destination: Destination,
     pub drive: DriveRequest,
     /// Its size. That of a server's own swap disk is in MiB, as in Nova.
     pub gib: Option<u64>,
@@ -37,7 +37,7 @@ pub struct Mapping {
     pub format: Option<FileSystem>,
     pub tag: Option<String>,
     /// Type of a new volume.
-    pub kind: Option<String>,
+    pub volume_type: Option<String>,
 }
 
 fn invalid(why: &str) -> Fault {
@@ -52,14 +52,14 @@ fn non_empty(text: &Option<String>) -> Option<&str> {
 fn drive(device: &BlockDevice) -> Result<DriveRequest, Fault> {
     let refusal =
         |name: &str, value: &str, known: &str| invalid(&format!("{name}={value}. It can be {known}."));
-    let bus = |word: &str| {
-        Bus::parse(&word.to_lowercase())
-            .ok_or_else(|| refusal("disk_bus", word, "virtio, scsi, sata, ide, usb"))
+    let bus = |value: &str| {
+        Bus::parse(&value.to_lowercase())
+            .ok_or_else(|| refusal("disk_bus", value, "virtio, scsi, sata, ide, usb"))
     };
-    let cdrom = |word: &str| match word.to_lowercase().as_str() {
+    let cdrom = |value: &str| match value.to_lowercase().as_str() {
         "disk" => Ok(false),
         "cdrom" => Ok(true),
-        _ => Err(refusal("device_type", word, "disk, cdrom")),
+        _ => Err(refusal("device_type", value, "disk, cdrom")),
     };
     Ok(DriveRequest {
         bus: non_empty(&device.disk_bus).map(bus).transpose()?,
@@ -69,61 +69,64 @@ fn drive(device: &BlockDevice) -> Result<DriveRequest, Fault> {
 
 fn mapping(device: &BlockDevice) -> Result<Mapping, Fault> {
     let origin = match (device.source_type, device.uuid.clone()) {
-        (Some(SourceType::Volume), Some(id)) => Origin::Volume(id),
-        (Some(SourceType::Image), Some(id)) => Origin::Image(id),
-        (Some(SourceType::Snapshot), Some(id)) => Origin::Snapshot(id),
-        (Some(SourceType::Blank), None) => Origin::Blank,
+        (Some(SourceType::Volume), Some(id)) => VolumeSource::Volume(id),
+        (Some(SourceType::Image), Some(id)) => VolumeSource::Image(id),
+        (Some(SourceType::Snapshot), Some(id)) => VolumeSource::Snapshot(id),
+        (Some(SourceType::Blank), None) => VolumeSource::Blank,
         (Some(SourceType::Blank), Some(_)) => return Err(invalid("Invalid device UUID.")),
         (Some(_), None) => return Err(invalid("Missing device UUID.")),
         (None, _) => return Err(invalid("Invalid source_type field.")),
     };
-    let place = match (device.destination_type, &origin) {
-        (Some(DestinationType::Local), Origin::Volume(_) | Origin::Snapshot(_)) => {
+    let destination = match (device.destination_type, &origin) {
+        (Some(DestinationType::Local), VolumeSource::Volume(_) | VolumeSource::Snapshot(_)) => {
             return Err(invalid("Mapping a volume or snapshot to local is not supported."));
         }
-        (Some(DestinationType::Local), _) | (None, Origin::Image(_) | Origin::Blank) => Place::Own,
-        (Some(DestinationType::Volume) | None, _) => Place::Volume,
+        (Some(DestinationType::Local), _) | (None, VolumeSource::Image(_) | VolumeSource::Blank) => {
+            Destination::Own
+        }
+        (Some(DestinationType::Volume) | None, _) => Destination::Volume,
     };
     let boot = device.boot_index.filter(|n| *n >= 0);
     let gib = device.volume_size.filter(|n| *n > 0);
-    if matches!(origin, Origin::Image(_)) && place == Place::Own && boot != Some(0) {
+    if matches!(origin, VolumeSource::Image(_)) && destination == Destination::Own && boot != Some(0) {
         return Err(invalid("Mapping image to local is not supported."));
     }
-    if matches!(origin, Origin::Image(_)) && place == Place::Volume && gib.is_none() {
+    if matches!(origin, VolumeSource::Image(_)) && destination == Destination::Volume && gib.is_none() {
         return Err(invalid("Images with destination_type 'volume' need to have a non-zero size specified"));
     }
-    if origin == Origin::Blank && place == Place::Volume && gib.is_none() {
+    if origin == VolumeSource::Blank && destination == Destination::Volume && gib.is_none() {
         return Err(invalid("Blank volumes (source: 'blank', dest: 'volume') need to have non-zero size"));
     }
     let guest_format = non_empty(&device.guest_format);
     // Nova formats only blank local disks.
-    let format = guest_format.filter(|_| origin == Origin::Blank && place == Place::Own).map(|name| {
-        FileSystem::parse(name).ok_or_else(|| invalid(&format!("{name} format is not supported")))
-    });
+    let format =
+        guest_format.filter(|_| origin == VolumeSource::Blank && destination == Destination::Own).map(
+            |name| FileSystem::parse(name).ok_or_else(|| invalid(&format!("{name} format is not supported"))),
+        );
     Ok(Mapping {
         drive: drive(device)?,
         origin,
         // (A disk of the host that would outlive its server could be found by nobody.)
-        dies: device.delete_on_termination || place == Place::Own,
-        place,
+        dies: device.delete_on_termination || destination == Destination::Own,
+        destination,
         gib,
         boot,
         is_swap: guest_format == Some("swap"),
         format: format.transpose()?.filter(|format| *format != FileSystem::Swap),
         tag: device.tag.clone(),
-        kind: non_empty(&device.volume_type).map(str::to_owned),
+        volume_type: non_empty(&device.volume_type).map(str::to_owned),
     })
 }
 
 fn legacy_mapping(device: &LegacyBlockDevice, is_first: bool) -> Result<Mapping, Fault> {
     let origin = match (&device.volume_id, &device.snapshot_id) {
-        (Some(volume), _) => Origin::Volume(volume.to_owned()),
-        (_, Some(snapshot)) => Origin::Snapshot(snapshot.to_owned()),
+        (Some(volume), _) => VolumeSource::Volume(volume.to_owned()),
+        (_, Some(snapshot)) => VolumeSource::Snapshot(snapshot.to_owned()),
         _ => return Err(invalid("Missing device UUID.")),
     };
     Ok(Mapping {
         origin,
-        place: Place::Volume,
+        destination: Destination::Volume,
         drive: DriveRequest::default(),
         gib: device.volume_size.filter(|n| *n > 0),
         boot: is_first.then_some(0),
@@ -131,7 +134,7 @@ fn legacy_mapping(device: &LegacyBlockDevice, is_first: bool) -> Result<Mapping,
         is_swap: false,
         format: None,
         tag: None,
-        kind: None,
+        volume_type: None,
     })
 }
 
@@ -139,8 +142,8 @@ fn legacy_mapping(device: &LegacyBlockDevice, is_first: bool) -> Result<Mapping,
 pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
     let (new, old, image) = (&request.block_devices, &request.legacy_block_devices, request.image.as_deref());
     if !new.is_empty() && !old.is_empty() {
-        let says = "Using different block_device_mapping syntaxes is not allowed in the same request.";
-        return Err(Fault::bad_request(says));
+        let message = "Using different block_device_mapping syntaxes is not allowed in the same request.";
+        return Err(Fault::bad_request(message));
     }
     let mut all = Vec::new();
     for device in new.iter().filter(|device| device.no_device.is_none()) {
@@ -150,14 +153,15 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
         all.push(legacy_mapping(device, n == 0 && image.is_none())?);
     }
     if let Some(image) = image {
-        let origin = Origin::Image(image.to_owned());
+        let origin = VolumeSource::Image(image.to_owned());
         // Some clients name the image beside a boot volume. The volume is the root disk then.
-        let is_there =
-            all.iter().any(|m| m.boot == Some(0) && (m.place == Place::Volume || m.origin == origin));
+        let is_there = all
+            .iter()
+            .any(|m| m.boot == Some(0) && (m.destination == Destination::Volume || m.origin == origin));
         if !is_there {
             let root = Mapping {
                 origin,
-                place: Place::Own,
+                destination: Destination::Own,
                 drive: DriveRequest::default(),
                 gib: None,
                 boot: Some(0),
@@ -165,7 +169,7 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
                 is_swap: false,
                 format: None,
                 tag: None,
-                kind: None,
+                volume_type: None,
             };
             all.insert(0, root);
         }
@@ -177,7 +181,9 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
             "Boot sequence for the instance and image/block device mapping combination is not valid.",
         ));
     }
-    if all.len() > DISKS_MAX || all.iter().filter(|m| m.place == Place::Own).count() > LOCAL_DISKS_MAX {
+    if all.len() > DISKS_MAX
+        || all.iter().filter(|m| m.destination == Destination::Own).count() > LOCAL_DISKS_MAX
+    {
         return Err(invalid("You specified more local devices than the limit allows"));
     }
     Ok(all)
@@ -185,12 +191,13 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
 
 /// The disks that go with a server are no larger than its flavor says: no quota counts them.
 pub fn check_sizes(disks: &[Mapping], size: &Size) -> Result<(), Fault> {
-    let root = disks.first().filter(|d| d.place == Place::Own).and_then(|d| d.gib);
+    let root = disks.first().filter(|d| d.destination == Destination::Own).and_then(|d| d.gib);
     if size.disk_gib > 0 && root > Some(size.disk_gib) {
         return Err(invalid("The root disk requested is larger than the flavor allows."));
     }
-    let others =
-        |is_swap| disks.iter().skip(1).filter(move |d| d.place == Place::Own && d.is_swap == is_swap);
+    let others = |is_swap| {
+        disks.iter().skip(1).filter(move |d| d.destination == Destination::Own && d.is_swap == is_swap)
+    };
     if others(true).count() > 1 {
         return Err(invalid("More than one swap drive requested."));
     }
@@ -206,23 +213,23 @@ pub fn check_sizes(disks: &[Mapping], size: &Size) -> Result<(), Fault> {
 /// Adds the flavor's ephemeral and swap disks, unless the request has its own. As in Nova, local disks come
 /// before volumes: cloud-init writes their names into `fstab`, and a detached volume must not shift these.
 pub fn add_flavor_disks(disks: &mut Vec<Mapping>, size: &Size) {
-    let has_ephemeral = disks.iter().skip(1).any(|d| d.place == Place::Own && !d.is_swap);
+    let has_ephemeral = disks.iter().skip(1).any(|d| d.destination == Destination::Own && !d.is_swap);
     let has_swap = disks.iter().any(|d| d.is_swap);
     let blank = |is_swap| Mapping {
-        origin: Origin::Blank,
-        place: Place::Own,
+        origin: VolumeSource::Blank,
+        destination: Destination::Own,
         gib: None,
         boot: None,
         dies: true,
         is_swap,
         format: None,
         tag: None,
-        kind: None,
+        volume_type: None,
         drive: DriveRequest::default(),
     };
     disks.extend((size.ephemeral_gib > 0 && !has_ephemeral).then(|| blank(false)));
     disks.extend((size.swap_mib > 0 && !has_swap).then(|| blank(true)));
-    disks.sort_by_key(|d| (d.boot.unwrap_or(i64::MAX), d.place == Place::Volume, d.is_swap));
+    disks.sort_by_key(|d| (d.boot.unwrap_or(i64::MAX), d.destination == Destination::Volume, d.is_swap));
 }
 
 #[cfg(test)]
@@ -240,7 +247,7 @@ mod tests {
 
     #[test]
     fn clients_write_the_same_disk_in_many_ways() {
-        let volume = Origin::Volume("v".into());
+        let volume = VolumeSource::Volume("v".into());
         for (body, image) in [
             (
                 json!({"block_device_mapping_v2": [{"uuid": "v", "source_type": "volume", "destination_type": "volume", "boot_index": "0"}]}),
@@ -265,8 +272,8 @@ mod tests {
             {"source_type": "blank", "destination_type": "volume", "volume_size": "1", "delete_on_termination": true},
         ]});
         let all = of(79, &both, Some("i")).unwrap();
-        assert_eq!((all.len(), all[1].gib, &all[1].place), (2, Some(1), &Place::Volume));
-        assert_eq!(of(1, &json!({}), Some("i")).unwrap()[0].place, Place::Own);
+        assert_eq!((all.len(), all[1].gib, &all[1].destination), (2, Some(1), &Destination::Volume));
+        assert_eq!(of(1, &json!({}), Some("i")).unwrap()[0].destination, Destination::Own);
     }
 
     #[test]

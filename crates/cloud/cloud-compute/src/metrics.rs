@@ -1,7 +1,7 @@
 //! The metrics of servers and hosts, and the route of all metrics.
 
 use crate::common::host_id;
-use crate::{hypervisors, place, view};
+use crate::{hypervisors, scheduler, view};
 use cloud_state::compute::{Aggregate, AggregatesBy, Fence, Host, Server, ServersBy, Tables};
 use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
 use cloud_state::{Ctx, Reply, State};
@@ -91,7 +91,7 @@ fn hosts(all: &Tables) -> impl Iterator<Item = &Host> {
 fn sums<'a>(snapshot: &'a Snapshot, key: &'static str, unit: f64) -> Samples<'a> {
     let all = &snapshot.state.compute;
     Box::new(hosts(all).filter_map(move |host| {
-        let sums = hypervisors::sums(host, &place::used(all, &host.name));
+        let sums = hypervisors::sums(host, &scheduler::used(all, &host.name));
         let (_, value) = sums.into_iter().find(|(name, _)| *name == key)?;
         let is_only_a_zone = |a: &Aggregate| a.metadata.len() == 1 && a.zone().is_some();
         let own = || all.aggregates.by(AggregatesBy::Host(&host.name));
@@ -103,17 +103,17 @@ fn sums<'a>(snapshot: &'a Snapshot, key: &'static str, unit: f64) -> Samples<'a>
 }
 
 fn agent(all: &Tables, host: &Host) -> Sample {
-    let (state, zone) = (if host.enabled { "enabled" } else { "disabled" }, place::zone(all, &host.name));
+    let (state, zone) = (if host.enabled { "enabled" } else { "disabled" }, scheduler::zone(all, &host.name));
     let reason = host.disabled_reason.as_deref().unwrap_or_default();
     sample(&[&host.service, &host.name, "nova-compute", state, &zone, reason], host.is_up())
 }
 
 fn fence(fence: &Fence) -> Sample {
-    sample(&[&fence.host, fence.phase.word(), fence.trouble.as_deref().unwrap_or_default()], 1)
+    sample(&[&fence.host, fence.phase.word(), fence.last_error.as_deref().unwrap_or_default()], 1)
 }
 
 fn running(all: &Tables, host: &Host) -> Vec<Sample> {
-    let (mut projects, zone) = (BTreeMap::<&str, u32>::new(), place::zone(all, &host.name));
+    let (mut projects, zone) = (BTreeMap::<&str, u32>::new(), scheduler::zone(all, &host.name));
     let is_running =
         |s: &&Server| s.host.as_ref() == Some(&host.name) && view::status(s).as_str() == "ACTIVE";
     for server in all.servers.by(ServersBy::Host(&host.name)).filter(is_running) {
@@ -125,7 +125,7 @@ fn running(all: &Tables, host: &Host) -> Vec<Sample> {
 fn status(all: &Tables, s: &Server) -> Sample {
     let (status, host) = (view::status(s).as_str(), s.host.as_deref());
     let number = STATUSES.split(' ').position(|known| known == status).map_or(-1.0, |n| n as f64);
-    let zone = host.map(|host| place::zone(all, host)).or_else(|| s.zone.clone()).unwrap_or_default();
+    let zone = host.map(|host| scheduler::zone(all, host)).or_else(|| s.zone.clone()).unwrap_or_default();
     let (hashed, host) = (host_id(&s.project, host), host.unwrap_or_default());
     let own: [&str; 7] = [&s.id, status, &s.name, &s.project, &s.user, &s.access_v4, &s.access_v6];
     sample(&[&own[..], &[&hashed, host, &s.id, &zone, &s.size.flavor, &s.domain()]].concat(), number)

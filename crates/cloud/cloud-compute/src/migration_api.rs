@@ -1,12 +1,12 @@
 //! Migrations as administrators see them: `/os-migrations` and `/servers/{server_id}/migrations`.
 
 use crate::common::{self, find};
-use crate::{history, live, migrations, query};
+use crate::{history, live_migration, migrations, query};
 use cloud_api::compute::migrations::{self as api, MigrationAction};
 use cloud_api::{Accepted, Success};
 use cloud_state::compute::{Migration, MigrationKind, MigrationStatus, MigrationsBy, Server};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Halt, State, When, list};
+use cloud_state::{Ctx, Halt, State, Timestamp, list};
 use http_core::Fault;
 
 fn summary(state: &State, m: &Migration) -> api::MigrationSummary {
@@ -77,7 +77,7 @@ pub fn history(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Migrations>,
 }
 
 /// The view of a live migration that is under way.
-fn under_way(state: &State, m: &Migration) -> Option<api::ServerMigration> {
+fn in_progress_view(state: &State, m: &Migration) -> Option<api::ServerMigration> {
     let progress = m.live.as_ref()?.progress;
     let no_disks = progress.map(|_| 0);
     Some(api::ServerMigration {
@@ -102,7 +102,7 @@ fn find_both<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<(&'s Server, &'s Mig
 
 /// `GET /servers/{server_id}/migrations`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ServerMigrations>, Halt> {
-    let active = migrations::active(state, &find(ctx, state)?.id).and_then(|m| under_way(state, m));
+    let active = migrations::active(state, &find(ctx, state)?.id).and_then(|m| in_progress_view(state, m));
     Ok(Success::new(api::ServerMigrations { migrations: active.into_iter().collect() }))
 }
 
@@ -111,7 +111,9 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ServerMigration
     let (s, m) = find_both(ctx, state)?;
     let is_not = if m.kind == MigrationKind::Live { "in progress" } else { "live-migration" };
     let missing = || Fault::not_found(format!("Migration {} for server {} is not {is_not}.", m.number, s.id));
-    Ok(Success::new(api::ServerMigrationResponse { migration: under_way(state, m).ok_or_else(missing)? }))
+    Ok(Success::new(api::ServerMigrationResponse {
+        migration: in_progress_view(state, m).ok_or_else(missing)?,
+    }))
 }
 
 /// The migration that the path names, if it has one of these statuses. The action enters the history.
@@ -139,7 +141,7 @@ fn take(
         )));
     }
     let row = history::begin(ctx, state, &s, &format!("live_migration_{action}"));
-    history::end(state, &row, When::from(ctx.now), None);
+    history::end(state, &row, Timestamp::from(ctx.now), None);
     Ok(m)
 }
 
@@ -147,7 +149,7 @@ fn take(
 pub fn force_complete(ctx: &Ctx<'_>, state: &mut State, _: MigrationAction) -> Result<Accepted, Halt> {
     let mut m = take(ctx, state, "force_complete", &[MigrationStatus::Running])?;
     m.live.iter_mut().for_each(|live| live.force_complete = true);
-    live::publish(state, m, When::from(ctx.now));
+    live_migration::publish(state, m, Timestamp::from(ctx.now));
     Ok(Accepted::EMPTY)
 }
 
@@ -156,6 +158,12 @@ pub fn abort(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     use MigrationStatus::{Cancelled, Preparing, Queued, Running};
     let statuses: &[_] = if ctx.is_from(65) { &[Queued, Preparing, Running] } else { &[Running] };
     let m = take(ctx, state, "abort", statuses)?;
-    live::abort(state, m, Cancelled, "An administrator aborted it.".to_owned(), When::from(ctx.now));
+    live_migration::abort(
+        state,
+        m,
+        Cancelled,
+        "An administrator aborted it.".to_owned(),
+        Timestamp::from(ctx.now),
+    );
     Ok(Accepted::EMPTY)
 }

@@ -3,7 +3,7 @@
 
 use cloud_state::compute::{Migration, MigrationKind, MigrationStatus, MigrationsBy, Server};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use levels::CloudLevel;
 
 /// A server keeps so many records, the newest.
@@ -24,7 +24,7 @@ pub fn record(
     target: Option<String>,
     uuid: String,
     initiator: Option<(String, String)>,
-    now: When,
+    now: Timestamp,
 ) -> Option<Migration> {
     if state.level() < CloudLevel::V2 {
         return None;
@@ -69,14 +69,14 @@ pub fn active<'s>(state: &'s State, server: &str) -> Option<&'s Migration> {
 }
 
 /// A server's task has ended well.
-pub fn task_finished(state: &mut State, server: &str, now: When) {
+pub fn task_finished(state: &mut State, server: &str, now: Timestamp) {
     if let Some(m @ Migration { then: Some(status), .. }) = active(state, server).cloned() {
         state.compute.migrations.put(Migration { status, then: None, fault: None, updated: now, ..m });
     }
 }
 
 /// A server's task has failed. Unless that `is_final`, it goes on and may still end well.
-pub fn task_failed(state: &mut State, server: &str, now: When, why: &str, is_final: bool) {
+pub fn task_failed(state: &mut State, server: &str, now: Timestamp, why: &str, is_final: bool) {
     if let Some(m) = active(state, server).filter(|m| m.then.is_some()).cloned() {
         let (then, fault) = (m.then.filter(|_| !is_final), Some(why.to_owned()));
         let status = MigrationStatus::Error;
@@ -85,7 +85,7 @@ pub fn task_failed(state: &mut State, server: &str, now: When, why: &str, is_fin
 }
 
 /// The migration or resize that waits for its user is confirmed, or begins to be reverted.
-pub fn conclude(state: &mut State, server: &str, now: When, is_confirmed: bool) {
+pub fn conclude(state: &mut State, server: &str, now: Timestamp, is_confirmed: bool) {
     let last = state.compute.migrations.by(MigrationsBy::Server(server)).last();
     let Some(m) = last.filter(|m| m.status == MigrationStatus::Finished).cloned() else { return };
     let (status, then) = match is_confirmed {

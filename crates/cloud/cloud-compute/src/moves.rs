@@ -1,45 +1,45 @@
 //! The beginning of a move to another host: which host, and the server's task.
 
 use crate::hardware::cpu::GuestCpu;
-use crate::place::{Need, place};
-use crate::{create, history, live, migrations, others, tasks};
+use crate::scheduler::{RequestSpec, select_host};
+use crate::{create, history, live_migration, migrations, other_services, tasks};
 use cloud_state::compute::{
     LiveMigration, Migration, MigrationKind, MigrationStatus, Server, Step, TaskState, VmState,
 };
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use host_state::Power;
 
 /// What a server needs of another host than its own.
-pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> Need {
+pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> RequestSpec {
     let not = s.host.iter().cloned().collect();
-    let need = Need { zone: s.zone.clone(), host, not, ..Need::of(&s.size) };
+    let need = RequestSpec { zone: s.zone.clone(), host, not, ..RequestSpec::of(&s.size) };
     create::completed(state, need, s)
 }
 
-fn choose(ctx: &Ctx<'_>, state: &State, need: &Need) -> Result<String, String> {
-    place(&state.compute, need, ctx.random_u64())
+fn choose(ctx: &Ctx<'_>, state: &State, need: &RequestSpec) -> Result<String, String> {
+    select_host(&state.compute, need, ctx.random_u64())
 }
 
 /// The target of a live migration, or the reason why there is none.
-pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: Need) -> Result<String, String> {
+pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: RequestSpec) -> Result<String, String> {
     let name = s.host.as_deref().unwrap_or_default();
     if need.host.as_deref() == Some(name) {
         return Err(format!("Unable to migrate instance ({}) to current host ({name}).", s.id));
     }
     s.volumes()
-        .try_for_each(|volume| others::check_not_moving(state, volume))
+        .try_for_each(|volume| other_services::check_not_moving(state, volume))
         .map_err(|fault| fault.message)?;
     let facts = state.compute.hosts.get(name).filter(|h| h.is_up()).and_then(|h| h.facts.as_ref());
     let facts = facts.ok_or_else(|| format!("Compute service of {name} is unavailable at this time."))?;
     if facts.migration.is_none() {
         return Err(format!("The agent of host {name} takes no part in live migrations. Upgrade it."));
     }
-    choose(ctx, state, &Need { live: Some(GuestCpu::of(&state.compute, s, facts)), ..need })
+    choose(ctx, state, &RequestSpec { live: Some(GuestCpu::of(&state.compute, s, facts)), ..need })
 }
 
 /// Queues a live migration, or records why it has no target.
 pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Result<String, String>) {
-    let (now, by) = (When::from(ctx.now), migrations::initiator(ctx));
+    let (now, by) = (Timestamp::from(ctx.now), migrations::initiator(ctx));
     let recorded =
         migrations::record(state, &s, MigrationKind::Live, target.clone().ok(), ctx.new_uuid(), by, now);
     let Some(m) = recorded else { return };
@@ -55,12 +55,12 @@ pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Resul
     let live = LiveMigration { secret, since: now, ..LiveMigration::default() };
     state.compute.migrations.put(Migration { live: Some(live), ..m });
     tasks::begin(state, s, now, vec![(TaskState::Migrating, Step::Migration)], Some(then), action);
-    live::dequeue(state, &source, now);
+    live_migration::dequeue(state, &source, now);
 }
 
 /// Moves a stopped server. Its disks are not touched, so nobody has to confirm it.
 pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<(), String> {
-    let (now, by) = (When::from(ctx.now), migrations::initiator(ctx));
+    let (now, by) = (Timestamp::from(ctx.now), migrations::initiator(ctx));
     s.next_host = Some(choose(ctx, state, &elsewhere(state, &s, None))?);
     let recorded =
         migrations::record(state, &s, MigrationKind::Cold, s.next_host.clone(), ctx.new_uuid(), by, now);

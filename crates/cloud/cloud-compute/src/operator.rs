@@ -1,6 +1,6 @@
 //! What the operator's web pages need beside stock's API.
 
-use crate::{DrainProgress, others};
+use crate::{DrainProgress, other_services};
 use cloud_api::compute::operator::{Drain, DrainedServer};
 use cloud_api::{NoContent, Success};
 use cloud_state::compute::Server;
@@ -36,12 +36,12 @@ pub fn images<'s>(
     let rescue = s.rescue.iter().map(|name| ("rescue", None, state.storage().disks.pool.locate(name)));
     s.disks
         .iter()
-        .filter_map(|d| Some((d.target.as_str(), d.volume(), others::location(state, d)?)))
+        .filter_map(|d| Some((d.target.as_str(), d.volume(), other_services::location(state, d)?)))
         .chain(rescue)
 }
 
 /// `DELETE /operator/members/{name}`.
 pub fn remove_member(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    state.members.begin_removal(&ctx.here.members, ctx.param("name"))?;
+    state.members.begin_removal(&ctx.local.members, ctx.param("name"))?;
     Ok(NoContent::EMPTY)
 }

@@ -13,7 +13,7 @@ use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, Reply, State};
 use host_state::metadata::PASSWORD_BYTES_MAX;
 use host_state::source::Credential;
-use host_state::{About, PostedPassword};
+use host_state::{PostedPassword, QuestionKind};
 use http_core::{Answer, Fault};
 
 fn stored<'s>(state: &'s State, s: &Server) -> Option<&'s str> {
@@ -46,14 +46,14 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State, s: Server, args: ChangePassword)
     action_steps::check(&s, ACTION, &[VmState::Active])?;
     // No server of format level 1 has an agent, so no old host gets this question.
     if !s.hardware.profile.machine.guest_agent {
-        let says = "Guest agent is not enabled for the instance: its image lacks hw_qemu_guest_agent=yes.";
-        return Err(Fault::conflict(says).into());
+        let message = "Guest agent is not enabled for the instance: its image lacks hw_qemu_guest_agent=yes.";
+        return Err(Fault::conflict(message).into());
     }
     let is_windows = guest::is_windows(state, &s);
     let user = guest::image_property(state, &s, "os_admin_user");
     let user = user.unwrap_or_else(|| if is_windows { "Administrator" } else { "root" }.to_owned());
-    let about = About::SetPassword(user, Credential(args.admin_pass));
-    common::ask(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
+    let about = QuestionKind::SetPassword(user, Credential(args.admin_pass));
+    common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
     // The one that the guest has posted is wrong now.
     if stored(state, &s).is_some() {
         store(state, &s, None);

@@ -2,7 +2,7 @@
 
 use cloud_api::Render;
 use cloud_api::compute::servers::{Link, Relation};
-use cloud_state::{Ctx, When, list};
+use cloud_state::{Ctx, Timestamp, list};
 use http_core::query::timestamp;
 use http_core::{Cut, Fault, Paging};
 use serde_json::Value;
@@ -23,17 +23,18 @@ pub fn unknown_key(key: &str) -> Fault {
 }
 
 /// The span of `changes-since` and, from 2.66 on, `changes-before`. `None` without either.
-pub fn changes(ctx: &Ctx<'_>) -> Result<Option<RangeInclusive<When>>, Fault> {
+pub fn changes(ctx: &Ctx<'_>) -> Result<Option<RangeInclusive<Timestamp>>, Fault> {
     let bound = |key: &str| ctx.request.query(key).map(|text| timestamp(key, &text)).transpose();
     let (since, before) =
         (bound("changes-since")?, if ctx.is_from(66) { bound("changes-before")? } else { None });
     if since.is_none() && before.is_none() {
         return Ok(None);
     }
-    let span = since.map(When::from).unwrap_or_default()..=before.map_or(When::MAX, When::from);
+    let span =
+        since.map(Timestamp::from).unwrap_or_default()..=before.map_or(Timestamp::MAX, Timestamp::from);
     if span.is_empty() {
-        let says = "The value of changes-since must be less than or equal to changes-before.";
-        return Err(Fault::bad_request(says));
+        let message = "The value of changes-since must be less than or equal to changes-before.";
+        return Err(Fault::bad_request(message));
     }
     Ok(Some(span))
 }

@@ -176,13 +176,13 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if input::flag(f, "force")? != Some(true) {
         for name in names(ctx) {
             let now = used(&state.compute, &project, user.as_deref(), name);
-            let wanted = input::number(f, name, -1..=i64::from(i32::MAX))?;
-            if wanted.is_some_and(|w| w >= 0 && w < now) {
-                let says = format!(
+            let requested = input::number(f, name, -1..=i64::from(i32::MAX))?;
+            if requested.is_some_and(|w| w >= 0 && w < now) {
+                let message = format!(
                     "Quota limit {} for {name} must be greater than or equal to already used {now}.",
-                    wanted.unwrap_or(0)
+                    requested.unwrap_or(0)
                 );
-                return Err(Fault::bad_request(says).into());
+                return Err(Fault::bad_request(message).into());
             }
         }
     }

@@ -4,11 +4,11 @@
 //! of it goes on as a cleanup task ([`Task::is_cleanup`]). Clients do not see that task, and it refuses no
 //! action: its steps become the first of the next one.
 
-use crate::{history, local_disks, migrations, others, resize, tasks};
+use crate::{history, local_disks, migrations, other_services, resize, tasks};
 use cloud_api::Accepted;
 use cloud_api::compute::actions::{ResetState, ResetTarget};
-use cloud_state::compute::{DiskOrder, Server, ServerFault, Step, Task, TaskState, VmState};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::compute::{DiskJob, Server, ServerFault, Step, Task, TaskState, VmState};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::Power;
 use http_core::Fault;
 
@@ -28,7 +28,7 @@ pub fn reset_state(
         return Err(Fault::conflict(format!("Instance {} is migrating. Abort that first.", s.id)).into());
     }
     crate::restores::check_not_restoring(&s)?;
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     let mut cleanup = Vec::new();
     if let Some(task) = s.task.take() {
         migrations::task_failed(state, &s.id, now, REASON, true);
@@ -81,19 +81,19 @@ fn settle_size(state: &State, s: &mut Server, task: &Task) -> Result<(), Fault> 
         _ => return Ok(()),
     }
     steps(task).skip_while(is_storage_work).try_for_each(|step| match step {
-        Step::Disks(order) => local_disks::cancel(state, s, order),
+        Step::Disks(job) => local_disks::cancel(state, s, job),
         _ => Ok(()),
     })
 }
 
 /// An image that is still being made could get what a later action writes to the disk.
-fn delete_images(state: &mut State, s: &Server, task: &Task, now: When) {
+fn delete_images(state: &mut State, s: &Server, task: &Task, now: Timestamp) {
     // One of volumes has its snapshots already.
     let has_root = s.disks.first().is_some_and(|d| d.volume().is_none());
     for step in steps(task) {
         if let Step::Image(id) = step
             && has_root
-            && others::is_saved(state, id) == Ok(false)
+            && other_services::is_saved(state, id) == Ok(false)
         {
             cloud_image::of_servers::delete(state, now, id);
         }
@@ -107,8 +107,8 @@ fn unfinished_work(state: &State, s: &mut Server, task: &Task) -> Vec<Step> {
         // After a lost live migration the domain has memory that no longer fits the disks.
         Some(Step::Host(Power::Gone)) => work = vec![Step::Host(Power::Gone), Step::Host(Power::Off)],
         // Half a rollback is no disk, and a volume's own task goes on in any case.
-        Some(Step::Disks(DiskOrder::GoBack { .. })) => {}
-        Some(Step::Volumes) if others::volumes(state, s).is_ok() => {}
+        Some(Step::Disks(DiskJob::GoBack { .. })) => {}
+        Some(Step::Volumes) if other_services::volumes(state, s).is_ok() => {}
         Some(Step::Volumes) => work = give_up(s, &work),
         Some(Step::Disks(_)) if task.late => work = give_up(s, &work),
         _ => {}
@@ -117,7 +117,7 @@ fn unfinished_work(state: &State, s: &mut Server, task: &Task) -> Vec<Step> {
         if let Step::Rescue(Some(name)) = step
             && s.rescue.is_none()
         {
-            work.push(Step::Disks(DiskOrder::Remove(vec![name.clone()])));
+            work.push(Step::Disks(DiskJob::Remove(vec![name.clone()])));
         }
     }
     work
@@ -129,10 +129,10 @@ fn give_up(s: &mut Server, work: &[Step]) -> Vec<Step> {
     let mut unused = Vec::new();
     for (n, step) in work.iter().enumerate() {
         match step {
-            Step::Disks(DiskOrder::Remove(names)) if n > 0 => unused.extend(names.iter().cloned()),
-            Step::Disks(order) => unused.extend(local_disks::give_up(s, order)),
+            Step::Disks(DiskJob::Remove(names)) if n > 0 => unused.extend(names.iter().cloned()),
+            Step::Disks(job) => unused.extend(local_disks::give_up(s, job)),
             _ => {}
         }
     }
-    vec![Step::Disks(DiskOrder::Remove(unused))]
+    vec![Step::Disks(DiskJob::Remove(unused))]
 }

@@ -3,15 +3,15 @@
 //! Invariant: a revert takes a disk back to the snapshot of the last resize, and to no earlier one.
 
 use crate::action_steps::{begin, check, root};
-use crate::others::Image;
-use crate::place::{Need, place};
+use crate::other_services::ImageInfo;
+use crate::scheduler::{RequestSpec, select_host};
 use crate::tasks::Steps;
 use crate::{create, guest, hardware, local_disks, migrations, moves, quotas};
 use cloud_api::compute::actions::{Migrate, NoArguments, Resize};
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::{Accepted, NoContent};
-use cloud_state::compute::{DiskOrder, MigrationKind, Server, Size, Step, TaskState, VmState};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::compute::{DiskJob, MigrationKind, Server, Size, Step, TaskState, VmState};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::Power;
 use http_core::Fault;
 
@@ -28,13 +28,13 @@ fn move_to(
     mut s: Server,
     old: Size,
     kind: MigrationKind,
-    need: Need,
+    need: RequestSpec,
 ) -> Result<(), Halt> {
     let turn = ctx.random_u64();
     let need = create::completed(state, need, &s);
-    let host = place(&state.compute, &need, turn).map_err(Fault::bad_request)?;
+    let host = select_host(&state.compute, &need, turn).map_err(Fault::bad_request)?;
     let by = migrations::initiator(ctx);
-    migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, When::from(ctx.now));
+    migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, Timestamp::from(ctx.now));
     let (new, was_off) = (s.size.clone(), s.vm_state == VmState::Stopped);
     let mut steps: Steps = vec![(TaskState::ResizePrep, Step::Host(Power::Off))];
     s.next_host = Some(host).filter(|host| s.host.as_ref() != Some(host));
@@ -46,10 +46,10 @@ fn move_to(
     s.old_size = Some(old);
     // `Grow` may run twice, so it keeps a snapshot that it finds. That must not be an earlier move's.
     let grow = |(name, bytes): (String, u64)| {
-        [DiskOrder::Forget { name: name.clone() }, DiskOrder::Grow { name, bytes }]
+        [DiskJob::Forget { name: name.clone() }, DiskJob::Grow { name, bytes }]
     };
-    let orders = local_disks::snapshotted(&s).into_iter().flat_map(grow).chain(blanks);
-    steps.extend(orders.map(|order| (TaskState::ResizeMigrated, Step::Disks(order))));
+    let jobs = local_disks::snapshotted(&s).into_iter().flat_map(grow).chain(blanks);
+    steps.extend(jobs.map(|job| (TaskState::ResizeMigrated, Step::Disks(job))));
     steps.push((TaskState::ResizeFinish, arrival(was_off)));
     let action = if kind == MigrationKind::Resize { "resize" } else { "migrate" };
     begin(ctx, state, s, action, steps, Some(VmState::Resized));
@@ -66,7 +66,7 @@ fn check_size(state: &State, s: &Server, size: &Size) -> Result<(), Fault> {
     }
     // As in Nova, the image of a root volume does not count here.
     let Some(image) = guest::image(state, s).filter(|_| has_root) else { return Ok(()) };
-    let image = Image { min_disk_gib: image.min_disk_gib, min_ram_mib: image.min_ram_mib, bytes: 0 };
+    let image = ImageInfo { min_disk_gib: image.min_disk_gib, min_ram_mib: image.min_ram_mib, bytes: 0 };
     create::check_image(size, &image, true)
 }
 
@@ -85,7 +85,7 @@ pub fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> 
     ];
     let wants: Vec<(&str, u64)> = wants.into_iter().filter(|(_, n)| *n > 0).collect();
     quotas::check(state, &s.project, &s.user, &wants)?;
-    let need = Need { zone: s.zone.clone(), ..Need::of(&size) };
+    let need = RequestSpec { zone: s.zone.clone(), ..RequestSpec::of(&size) };
     let old = std::mem::replace(&mut s.size, size);
     s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
     hardware::resize(state, &mut s)?;
@@ -117,13 +117,13 @@ pub fn known_host(state: &State, host: Option<String>) -> Result<Option<String>,
 pub fn commit(s: &mut Server) -> Vec<Step> {
     let snapshotted = local_disks::snapshotted(s);
     (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
-    snapshotted.into_iter().map(|(name, _)| Step::Disks(DiskOrder::Forget { name })).collect()
+    snapshotted.into_iter().map(|(name, _)| Step::Disks(DiskJob::Forget { name })).collect()
 }
 
 /// The action `confirmResize`.
 pub fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<NoContent, Halt> {
     check(&s, "confirmResize", &[VmState::Resized])?;
-    migrations::conclude(state, &s.id, When::from(ctx.now), true);
+    migrations::conclude(state, &s.id, Timestamp::from(ctx.now), true);
     let steps = commit(&mut s).into_iter().map(|step| (TaskState::Hidden, step)).collect();
     let then = if s.desired.power == Power::Off { VmState::Stopped } else { VmState::Active };
     begin(ctx, state, s, "confirmResize", steps, Some(then));
@@ -133,13 +133,13 @@ pub fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) 
 /// The action `revertResize`.
 pub fn revert(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "revertResize", &[VmState::Resized])?;
-    migrations::conclude(state, &s.id, When::from(ctx.now), false);
+    migrations::conclude(state, &s.id, Timestamp::from(ctx.now), false);
     let was_off = s.desired.power == Power::Off;
     let mut steps = vec![Step::Host(Power::Off)];
     if s.next_host.is_some() {
         steps.extend([Step::Host(Power::Gone), Step::Move]);
     }
-    let go_back = |(name, _)| Step::Disks(DiskOrder::GoBack { name, not_before: When::default() });
+    let go_back = |(name, _)| Step::Disks(DiskJob::GoBack { name, not_before: Timestamp::default() });
     steps.extend(local_disks::snapshotted(&s).into_iter().map(go_back));
     if let Some(old) = s.old_size.clone() {
         let new = s.size.clone();

@@ -7,9 +7,9 @@ use crate::{history, tasks};
 use cloud_api::Success;
 use cloud_api::compute::operator as api;
 use cloud_state::compute::{Imported, Server, Source, Step, TaskState, VmState};
-use cloud_state::jobs::{Job, Order, Outcome};
+use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::{DiskRestore, RestorePhase, RestoredDisk, Status};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::Power;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -77,13 +77,18 @@ fn hold_server(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault> 
 }
 
 /// `name` is a volume's id, or the image of a disk that belongs to one of the servers.
-fn hold_disk(state: &mut State, now: When, name: &str, servers: &[String]) -> Result<RestoredDisk, Fault> {
+fn hold_disk(
+    state: &mut State,
+    now: Timestamp,
+    name: &str,
+    servers: &[String],
+) -> Result<RestoredDisk, Fault> {
     let own = Source::Own(name.to_owned());
     let has_it = |server: &Server| server.disks.iter().any(|disk| disk.source == own);
 
     if servers.iter().filter_map(|id| state.compute.servers.get(id)).any(has_it) {
         let location = state.storage().disks.pool.locate(name);
-        return Ok(RestoredDisk { location, volume: None, draft_id: None });
+        return Ok(RestoredDisk { location, volume: None, staging_id: None });
     }
 
     check_not_imported(state, "volume", name)?;
@@ -91,7 +96,7 @@ fn hold_disk(state: &mut State, now: When, name: &str, servers: &[String]) -> Re
 }
 
 fn hold(ctx: &Ctx<'_>, state: &mut State, request: api::BeginRestore) -> Result<DiskRestore, Fault> {
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
 
     for server in &request.servers {
         hold_server(ctx, state, server)?;
@@ -122,7 +127,7 @@ fn respond(restore: &DiskRestore) -> Response {
     let describe = |disk: &RestoredDisk| api::RestoreDisk {
         pool: disk.location.pool.name.clone(),
         image: disk.location.image.clone(),
-        draft: restore.draft(disk),
+        draft: restore.staging_name(disk),
     };
     let restore = api::Restore {
         id: restore.id.clone(),
@@ -185,7 +190,7 @@ pub fn swap(ctx: &Ctx<'_>, state: &mut State, request: api::SwapDrafts) -> Respo
     }
 
     for (disk, id) in restore.disks.iter_mut().zip(request.draft_ids) {
-        disk.draft_id = Some(id);
+        disk.staging_id = Some(id);
     }
     restore.phase = RestorePhase::Swapping;
     restore.since = ctx.now.into();
@@ -201,7 +206,7 @@ pub fn cancel(ctx: &Ctx<'_>, state: &mut State) -> Response {
 }
 
 /// Lets the servers and volumes go. `failure` is `None` if all disks are replaced.
-fn end(state: &mut State, now: When, mut restore: DiskRestore, failure: Option<String>) {
+fn end(state: &mut State, now: Timestamp, mut restore: DiskRestore, failure: Option<String>) {
     // Disks of two different times must not pass for a whole server.
     let is_mixed = failure.is_some() && restore.swapped > 0;
     let failure = failure.map(|why| match restore.swapped {
@@ -238,15 +243,15 @@ fn end(state: &mut State, now: When, mut restore: DiskRestore, failure: Option<S
 }
 
 /// Takes the result of a restore's order.
-pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
+pub fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
     let Some(id) = job.key.strip_prefix("restore/") else { return };
     let Some(mut restore) = state.volume.restores.get(id).cloned() else { return };
-    if restore.order().map(Order::Volume).as_ref() != Some(&job.order) {
+    if restore.job().map(JobSpec::Volume).as_ref() != Some(&job.spec) {
         return;
     }
 
     match (restore.is_active(), outcome) {
-        (true, Outcome::Done) => {
+        (true, JobOutcome::Done) => {
             restore.swapped += 1;
             restore.why = None;
             if restore.swapped == restore.disks.len() {
@@ -254,19 +259,21 @@ pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
             }
         }
         // It was refused before the first change of this disk.
-        (true, Outcome::Failed { why, again: false }) => return end(state, now, restore, Some(why.clone())),
+        (true, JobOutcome::Failed { why, again: false }) => {
+            return end(state, now, restore, Some(why.clone()));
+        }
         // A swap that has begun is never given up: its draft may be the disk already.
-        (true, Outcome::Failed { why, .. }) if restore.why.as_ref() != Some(why) => {
+        (true, JobOutcome::Failed { why, .. }) if restore.why.as_ref() != Some(why) => {
             restore.why = Some(why.clone());
         }
-        (false, Outcome::Done) => restore.discarded += 1,
+        (false, JobOutcome::Done) => restore.discarded += 1,
         _ => return,
     }
     state.volume.restores.put(restore);
 }
 
 /// Ends the restores whose clients are silent, and forgets old results.
-pub fn expire(state: &mut State, now: When) {
+pub fn expire(state: &mut State, now: Timestamp) {
     let is_lost =
         |restore: &&DiskRestore| restore.phase == RestorePhase::Filling && now.since(restore.since) > LEASE;
     let lost: Vec<DiskRestore> = state.volume.restores.iter().filter(is_lost).cloned().collect();
@@ -275,6 +282,6 @@ pub fn expire(state: &mut State, now: When) {
     }
 
     state.volume.restores.remove_all(|restore| {
-        !restore.is_active() && restore.order().is_none() && now.since(restore.since) > RESULT_KEPT
+        !restore.is_active() && restore.job().is_none() && now.since(restore.since) > RESULT_KEPT
     });
 }

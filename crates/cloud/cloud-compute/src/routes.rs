@@ -50,7 +50,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     post("/agents", rule::AGENTS_CREATE, agents::create),
     read("/agents/{host}/state", Everybody, desired::state),
     of_agent("/agents/{host}/sync", Run::Leader(desired::sync)),
-    of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::told)),
+    of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::handle_report)),
     of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
     change(Post, "/agents/{host}/ceph-addresses", Everybody, fence::report_addresses),
     change(Post, "/agents/{host}/password", Everybody, password::post),

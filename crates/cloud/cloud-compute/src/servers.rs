@@ -3,7 +3,7 @@
 use crate::common::{self, find};
 use crate::tasks::{self, Steps, own_disks};
 use crate::view::{self, View};
-use crate::{create, history, input, live, migrations, others};
+use crate::{create, history, input, live_migration, migrations, other_services};
 use cloud_api::compute::actions::NoArguments;
 use cloud_api::compute::fields::{DiskConfig, TAGS_MAX, Tag};
 use cloud_api::compute::proxies::SecurityGroups;
@@ -13,8 +13,8 @@ use cloud_api::compute::servers::{
 };
 use cloud_api::compute::service::Topology;
 use cloud_api::{Accepted, NoContent, Parse, Success};
-use cloud_state::compute::{DiskOrder, MigrationStatus, Server, Step, TaskState, VmState};
-use cloud_state::{Ctx, Halt, Reply, State, When};
+use cloud_state::compute::{DiskJob, MigrationStatus, Server, Step, TaskState, VmState};
+use cloud_state::{Ctx, Halt, Reply, State, Timestamp};
 use host_state::Power;
 use http_core::{Answer, Fault};
 use std::collections::BTreeMap;
@@ -34,9 +34,9 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateServer) -> Result<Su
     s.description = new.description.unwrap_or(s.description);
     if let Some(hostname) = new.hostname {
         s.hostname = hostname;
-        others::name_ports(ctx, state, &s);
+        other_services::name_ports(ctx, state, &s);
     }
-    s.updated = When::from(ctx.now);
+    s.updated = Timestamp::from(ctx.now);
     let server = view::server(ctx, state, &s, View::Update);
     state.compute.save(s);
     Ok(Success::new(ServerResponse { server }))
@@ -52,9 +52,9 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         let mut steps: Steps = vec![(TaskState::Deleting, Step::Host(Power::Gone))];
         let disks = own_disks(&s);
         if !disks.is_empty() {
-            steps.push((TaskState::Deleting, Step::Disks(DiskOrder::Remove(disks))));
+            steps.push((TaskState::Deleting, Step::Disks(DiskJob::Remove(disks))));
         }
-        let (now, why) = (When::from(ctx.now), "The server was deleted.");
+        let (now, why) = (Timestamp::from(ctx.now), "The server was deleted.");
         migrations::conclude(state, &s.id, now, true);
         migrations::task_failed(state, &s.id, now, why, true);
         // Only the end of a live migration says which host has the guest.
@@ -64,7 +64,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         }
         tasks::begin(state, s, now, steps, Some(VmState::Deleted), action);
         if let Some(m) = live {
-            live::abort(state, m, MigrationStatus::Cancelled, why.to_owned(), now);
+            live_migration::abort(state, m, MigrationStatus::Cancelled, why.to_owned(), now);
         }
     }
     Ok(NoContent::EMPTY)
@@ -77,8 +77,8 @@ pub fn force_delete(ctx: &Ctx<'_>, state: &mut State, _: Server, _: NoArguments)
 
 /// `restore`. As with Nova's default `reclaim_instance_interval` of 0, no server is ever soft-deleted.
 pub fn restore(_: &Ctx<'_>, _: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
-    let says = format!("Cannot 'restore' instance {} while it is in vm_state {}", s.id, s.vm_state.word());
-    Err(Fault::conflict(says).into())
+    let message = format!("Cannot 'restore' instance {} while it is in vm_state {}", s.id, s.vm_state.word());
+    Err(Fault::conflict(message).into())
 }
 
 /// `GET /servers/{server_id}/os-security-groups`.
@@ -94,12 +94,14 @@ pub fn topology(ctx: &Ctx<'_>, state: &State) -> Result<Success<Topology>, Halt>
 
 /// `GET /servers/{server_id}/ips`.
 pub fn ips(ctx: &Ctx<'_>, state: &State) -> Result<Success<AddressesResponse>, Halt> {
-    Ok(Success::new(AddressesResponse { addresses: others::addresses(state, find(ctx, state)?, false) }))
+    Ok(Success::new(AddressesResponse {
+        addresses: other_services::addresses(state, find(ctx, state)?, false),
+    }))
 }
 
 /// `GET /servers/{server_id}/ips/{network}`.
 pub fn ips_of(ctx: &Ctx<'_>, state: &State) -> Result<Success<Addresses>, Halt> {
-    let found = others::addresses(state, find(ctx, state)?, false).remove_entry(ctx.param("network"));
+    let found = other_services::addresses(state, find(ctx, state)?, false).remove_entry(ctx.param("network"));
     let found = found.ok_or_else(|| Fault::not_found("Instance is not a member of specified network"))?;
     Ok(Success::new([found].into()))
 }
@@ -117,7 +119,7 @@ fn change_metadata(
     change(&mut s.metadata);
     create::check_metadata(ctx, state, s.metadata.len())?;
     let metadata = s.metadata.clone();
-    state.compute.save(Server { updated: When::from(ctx.now), ..s });
+    state.compute.save(Server { updated: Timestamp::from(ctx.now), ..s });
     Ok(metadata)
 }
 
@@ -180,7 +182,7 @@ pub fn drop_metadata_item(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent,
 /// Replaces the tags of the server that the path names.
 fn save_tags(ctx: &Ctx<'_>, state: &mut State, tags: Vec<String>) -> Result<(), Fault> {
     let s = find(ctx, state)?.clone();
-    state.compute.save(Server { tags, updated: When::from(ctx.now), ..s });
+    state.compute.save(Server { tags, updated: Timestamp::from(ctx.now), ..s });
     Ok(())
 }
 
@@ -226,8 +228,8 @@ pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Ok(Answer::empty(204));
     }
     if s.tags.len() >= TAGS_MAX {
-        let says = format!("The number of tags exceeded the per-server limit {TAGS_MAX}");
-        return Err(Fault::bad_request(says).into());
+        let message = format!("The number of tags exceeded the per-server limit {TAGS_MAX}");
+        return Err(Fault::bad_request(message).into());
     }
     let location = format!("{}/tags/{tag}", common::url(ctx, "servers", &s.id));
     let tags = [s.tags.clone(), vec![tag]].concat();

@@ -4,7 +4,7 @@
 //! an empty image that lists them. `image_volumes` makes volumes of that list again.
 
 use crate::action_steps::{begin, check, root};
-use crate::{common, guest, hardware, others};
+use crate::{common, guest, hardware, other_services};
 use cloud_api::Accepted;
 use cloud_api::compute::actions::{CreateBackup, CreateImage, CreateImageResponse};
 use cloud_image::{Writer, of_servers};
@@ -45,7 +45,7 @@ fn snapshot_volumes(
         }));
         snapshots.push(snapshot.id);
     }
-    let mut image = others::volume_properties(state, s.volumes().next().unwrap_or_default());
+    let mut image = other_services::volume_properties(state, s.volumes().next().unwrap_or_default());
     image.properties.extend([
         (of_servers::MAPPING.to_owned(), Value::from(mappings).to_string()),
         (of_servers::MAPPING_IS_V2.to_owned(), "True".to_owned()),
@@ -84,7 +84,7 @@ fn begin_image(
     image.properties.insert("image_type".to_owned(), image_type.to_owned());
     image.properties.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
     image.properties.extend(metadata);
-    others::new_image(ctx, state, writer, name, image)
+    other_services::new_image(ctx, state, writer, name, image)
 }
 
 fn respond(ctx: &Ctx<'_>, image: String) -> Response {
@@ -127,7 +127,7 @@ pub fn shelved_image(ctx: &Ctx<'_>, state: &mut State, s: &Server) -> Result<Opt
     if root(s).is_none() || state.level() < GuestRecord::SINCE || ctx.caller().project().is_none() {
         return Ok(None);
     }
-    others::delete_shelved_image(state, ctx.now.into(), s);
+    other_services::delete_shelved_image(state, ctx.now.into(), s);
     let image = begin_image(ctx, state, s, &format!("{:.247}-shelved", s.name), "snapshot", BTreeMap::new())?;
     let record = GuestRecord { shelved_image: Some(image.clone()), ..state.compute.guest_record(&s.id) };
     state.compute.guests.put(record);

@@ -7,7 +7,7 @@ use cloud_state::compute::{Server, ServersBy, VmState};
 use cloud_state::storage::{self, Location};
 use cloud_state::volume::{CopyStatus, SnapshotsBy, Status, Volume};
 use cloud_state::{Ctx, Halt, State, image};
-use host_state::{About, Power};
+use host_state::{Power, QuestionKind};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 /// `GET /operator/health`. A host that is disabled is in the operator's hands.
 pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     let check = |code: &str, message: String| HealthCheck { code: code.to_owned(), message };
-    let (view, members) = (&ctx.here.members, &state.members.members);
+    let (view, members) = (&ctx.local.members, &state.members.members);
     let absent = members
         .iter()
         .filter(|m| !m.is_leaving && !view.in_quorum.contains(&m.name) && m.name != view.own.name);
@@ -24,7 +24,7 @@ pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     let hosts = state.compute.hosts.iter().filter(|host| host.enabled && host.facts.is_some());
     let down = hosts.filter(|host| !host.is_up() || state.compute.fences.get(&host.name).is_some());
     let down = down.map(|host| check("CLOUD_HOST_DOWN", format!("{} (compute host) is down", host.name)));
-    let backends = ctx.here.backends.iter().filter_map(|(name, health)| match health {
+    let backends = ctx.local.backends.iter().filter_map(|(name, health)| match health {
         storage::Health::Down(why) if state.storage().backends.get(name)?.disabled.is_none() => {
             Some(check("CLOUD_BACKEND_DOWN", format!("{name} (backend) is down: {why}")))
         }
@@ -125,7 +125,7 @@ pub fn inventory(_: &Ctx<'_>, state: &State) -> Result<Success<Inventory>, Halt>
     }))
 }
 
-fn ask_guest(ctx: &Ctx<'_>, state: &State, about: About) -> Result<Success<Frozen>, Halt> {
+fn query_guest(ctx: &Ctx<'_>, state: &State, about: QuestionKind) -> Result<Success<Frozen>, Halt> {
     let s = common::find(ctx, state)?;
     state.check_level(CloudLevel::V3, "freezing a guest")?;
     if !can_freeze(s) {
@@ -133,16 +133,16 @@ fn ask_guest(ctx: &Ctx<'_>, state: &State, about: About) -> Result<Success<Froze
             Fault::conflict("The server does not run, or its image lacks hw_qemu_guest_agent=yes.").into()
         );
     }
-    let count = common::ask(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
+    let count = common::query_host(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
     Ok(Success::new(Frozen { file_systems: count.as_u64().unwrap_or(0) }))
 }
 
 /// `POST /operator/servers/{server_id}/freeze`. The host thaws the guest after [`host_state::FREEZE_MAX`].
 pub fn freeze(ctx: &Ctx<'_>, state: &State) -> Result<Success<Frozen>, Halt> {
-    ask_guest(ctx, state, About::Freeze)
+    query_guest(ctx, state, QuestionKind::Freeze)
 }
 
 /// `POST /operator/servers/{server_id}/thaw`.
 pub fn thaw(ctx: &Ctx<'_>, state: &State) -> Result<Success<Frozen>, Halt> {
-    ask_guest(ctx, state, About::Thaw)
+    query_guest(ctx, state, QuestionKind::Thaw)
 }

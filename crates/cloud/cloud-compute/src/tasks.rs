@@ -6,18 +6,18 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::{agents, formats, guest, hardware, history, migrations, others};
+use crate::{agents, formats, guest, hardware, history, migrations, other_services};
 use cloud_state::compute::{
-    ConsolesBy, DesiredState, DiskOrder, Imported, Leftover, LeftoversBy, NewDisk, Server, ServerFault,
+    ConsolesBy, DesiredState, DiskJob, Imported, Leftover, LeftoversBy, NewDisk, Server, ServerFault,
     ServersBy, Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
 use cloud_state::image::Image;
-use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
+use cloud_state::jobs::{Job, JobOutcome, JobSpec, JobUpdate};
 use cloud_state::storage::Location;
 use cloud_state::vault::mac;
 use cloud_state::volume::Volume;
-use cloud_state::{State, When, uuid_of};
+use cloud_state::{State, Timestamp, uuid_of};
 use host_state::Power;
 use host_state::metadata::ConfigDrive;
 use types::Utime;
@@ -32,14 +32,14 @@ const JOB_PREFIX: &str = "server/";
 pub const TRIES: u32 = 5;
 
 /// The step that ends when nobody has a server's disks open.
-pub const AWAIT_DISKS: Step = Step::Disks(DiskOrder::AwaitClosed { images: Vec::new(), is_reported: false });
+pub const AWAIT_DISKS: Step = Step::Disks(DiskJob::AwaitClosed { images: Vec::new(), is_reported: false });
 
 /// Begins a task for a server, and stores both. `then` is the server's state at its end; without one it is
 /// what the host reports.
 pub fn begin(
     state: &mut State,
     mut server: Server,
-    now: When,
+    now: Timestamp,
     mut steps: Steps,
     then: Option<VmState>,
     action: String,
@@ -61,7 +61,7 @@ pub fn begin(
         steps.splice(..0, preparations.into_iter().map(|step| (task_state, step)));
     }
 
-    server.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
+    server.task = Some(Task { steps, then, since: now, action, last_error: None, late: false });
     server.updated = now;
     enter(state, server, now);
 }
@@ -93,13 +93,13 @@ fn end_of_rescue(s: &Server, steps: &Steps, then: Option<VmState>) -> Vec<Step> 
     };
     let mut steps = vec![Step::Host(Power::Off)];
     steps.extend(hardware::unrescue(s));
-    steps.extend([Step::Rescue(None), Step::Disks(DiskOrder::Remove(vec![disk]))]);
+    steps.extend([Step::Rescue(None), Step::Disks(DiskJob::Remove(vec![disk]))]);
     steps.extend(guest::write_config_drive(s));
     steps
 }
 
 /// Does the steps that only change records, up to the first that must be waited for, and stores the server.
-fn enter(state: &mut State, mut server: Server, now: When) {
+fn enter(state: &mut State, mut server: Server, now: Timestamp) {
     loop {
         let Some(step) = server.step().cloned() else { return finish(state, server, now) };
 
@@ -107,7 +107,7 @@ fn enter(state: &mut State, mut server: Server, now: When) {
             // The guest may still run. It must lose its disks before another server can get them.
             Step::Host(Power::Gone) if server.host.is_none() && is_left_over(state, &server) => {
                 if let Some(task) = &mut server.task {
-                    task.steps[0].1 = Step::Disks(DiskOrder::Fence(Vec::new()));
+                    task.steps[0].1 = Step::Disks(DiskJob::Fence(Vec::new()));
                 }
                 break;
             }
@@ -147,21 +147,21 @@ fn enter(state: &mut State, mut server: Server, now: When) {
             // The rest is done within this change.
             Step::Move => {
                 std::mem::swap(&mut server.host, &mut server.next_host);
-                others::bind(state, now, &server);
+                other_services::bind(state, now, &server);
             }
             Step::Size(size) => server.go_back_to(size),
             Step::Reimage(reimage) => {
-                if let Err(fault) = others::begin_reimage(state, now, &server, reimage) {
+                if let Err(fault) = other_services::begin_reimage(state, now, &server, reimage) {
                     return give_up(state, server, now, fault.message);
                 }
             }
             Step::Rotate { project, backup_type, keep } => {
-                others::rotate_backups(state, now, &server, &project, &backup_type, keep);
+                other_services::rotate_backups(state, now, &server, &project, &backup_type, keep);
             }
             Step::Rescue(disk) => server.rescue = disk,
             Step::Leave => {
                 server.host = None;
-                others::bind(state, now, &server);
+                other_services::bind(state, now, &server);
             }
         }
 
@@ -172,7 +172,7 @@ fn enter(state: &mut State, mut server: Server, now: When) {
 }
 
 /// Ends a task that cannot go on. The server is in error, and takes other actions.
-pub fn give_up(state: &mut State, mut s: Server, now: When, why: String) {
+pub fn give_up(state: &mut State, mut s: Server, now: Timestamp, why: String) {
     if let Some(task) = s.task.take() {
         history::end(state, &task.action, now, Some(why.clone()));
     }
@@ -196,23 +196,23 @@ fn is_left_over(state: &State, s: &Server) -> bool {
 }
 
 /// A host is down. Servers that shall go do not wait for it.
-pub fn without(state: &mut State, host: &str, now: When) {
+pub fn without(state: &mut State, host: &str, now: Timestamp) {
     let waits = |s: &&Server| s.is_going() && s.step() == Some(&Step::Host(Power::Gone));
     let all: Vec<Server> = state.compute.servers.by(ServersBy::Host(host)).filter(waits).cloned().collect();
     all.into_iter().for_each(|s| enter(state, s, now));
 }
 
 /// The first step has ended.
-fn pass(server: &mut Server, now: When) {
+fn pass(server: &mut Server, now: Timestamp) {
     if let Some(task) = &mut server.task {
         task.steps.remove(0);
         task.since = now;
-        task.trouble = None;
+        task.last_error = None;
     }
 }
 
 /// The present step of a server has ended well.
-pub fn advance(state: &mut State, mut s: Server, now: When) {
+pub fn advance(state: &mut State, mut s: Server, now: Timestamp) {
     pass(&mut s, now);
     enter(state, s, now);
 }
@@ -239,7 +239,7 @@ pub fn vm_state(s: &Server, now: VmState) -> VmState {
 }
 
 /// Ends a task whose steps are all done.
-fn finish(state: &mut State, mut server: Server, now: When) {
+fn finish(state: &mut State, mut server: Server, now: Timestamp) {
     let Some(task) = server.task.take() else { return state.compute.save(server) };
 
     // The action of a late task has ended already, with its error.
@@ -267,9 +267,9 @@ fn finish(state: &mut State, mut server: Server, now: When) {
 }
 
 /// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
-fn bury(state: &mut State, mut s: Server, now: When) {
-    others::release(state, now, &s);
-    others::delete_shelved_image(state, now, &s);
+fn bury(state: &mut State, mut s: Server, now: Timestamp) {
+    other_services::release(state, now, &s);
+    other_services::delete_shelved_image(state, now, &s);
     (s.ended, s.vm_state, s.power) = (Some(now), VmState::Deleted, Power::Gone);
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
@@ -280,7 +280,7 @@ fn bury(state: &mut State, mut s: Server, now: When) {
 }
 
 /// The present step fails, or takes too long. How much of that is shown depends on what is at stake.
-pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
+pub fn fail(state: &mut State, mut s: Server, now: Timestamp, why: String) {
     let Some(task) = &mut s.task else { return };
     if task.late {
         return;
@@ -311,10 +311,10 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
 }
 
 /// The host has a reason why something is not true yet.
-pub fn trouble(state: &mut State, mut s: Server, now: When, why: Option<&str>, tries: u32) {
+pub fn record_error(state: &mut State, mut s: Server, now: Timestamp, why: Option<&str>, tries: u32) {
     let Some(task) = &mut s.task else { return };
-    if task.trouble.as_deref() != why {
-        task.trouble = why.map(str::to_owned);
+    if task.last_error.as_deref() != why {
+        task.last_error = why.map(str::to_owned);
     }
     match why {
         Some(why) if tries >= TRIES => fail(state, s, now, why.to_owned()),
@@ -337,7 +337,7 @@ pub fn own_disks(s: &Server) -> Vec<String> {
     let mut names: Vec<String> = own.chain(rescue).chain(iso).collect();
     // Nor does it list a disk that its task has yet to remove.
     for (_, step) in s.task.iter().flat_map(|task| &task.steps) {
-        if let Step::Disks(DiskOrder::Remove(leaving)) = step {
+        if let Step::Disks(DiskJob::Remove(leaving)) = step {
             names.retain(|name| !leaving.contains(name));
             names.extend(leaving.iter().cloned());
         }
@@ -348,8 +348,8 @@ pub fn own_disks(s: &Server) -> Vec<String> {
 /// Whether another service is ready with what a server waits for; or why it never will be.
 fn ready(state: &State, s: &Server) -> Result<bool, String> {
     match s.step() {
-        Some(Step::Volumes) => others::volumes(state, s),
-        Some(Step::Image(id)) => others::is_saved(state, id),
+        Some(Step::Volumes) => other_services::volumes(state, s),
+        Some(Step::Image(id)) => other_services::is_saved(state, id),
         _ => Ok(true),
     }
 }
@@ -357,8 +357,11 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
 /// All images that a server's guest may have open, each with true if others may have it, too. A gateway, not
 /// the guest, opens one that is attached by iSCSI.
 pub fn images(state: &State, s: &Server) -> Vec<(Location, bool)> {
-    let disks = s.disks.iter().filter(|d| !others::is_exported(state, d)).filter_map(|d| {
-        Some((others::location(state, d)?, d.volume().is_some_and(|id| others::is_shared(state, id))))
+    let disks = s.disks.iter().filter(|d| !other_services::is_exported(state, d)).filter_map(|d| {
+        Some((
+            other_services::location(state, d)?,
+            d.volume().is_some_and(|id| other_services::is_shared(state, id)),
+        ))
     });
     s.rescue.iter().map(|name| (state.storage().disks.pool.locate(name), false)).chain(disks).collect()
 }
@@ -369,35 +372,36 @@ pub fn unshared_disks(state: &State, s: &Server) -> Vec<Location> {
 }
 
 /// The order that a server waits for, if there is one.
-fn order(state: &State, s: &Server) -> Option<DiskOrder> {
+fn disk_job(state: &State, s: &Server) -> Option<DiskJob> {
     match s.step()? {
-        Step::Disks(DiskOrder::Config { name, .. }) => {
-            let drive = ConfigDrive { server: agents::wanted(state, s), admin_pass: s.admin_pass.clone() };
-            Some(DiskOrder::Config { name: name.clone(), bytes: [], content: Some(Box::new(drive)) })
+        Step::Disks(DiskJob::Config { name, .. }) => {
+            let drive =
+                ConfigDrive { server: agents::desired_server(state, s), admin_pass: s.admin_pass.clone() };
+            Some(DiskJob::Config { name: name.clone(), bytes: [], content: Some(Box::new(drive)) })
         }
-        Step::Disks(DiskOrder::Make(disks)) => {
+        Step::Disks(DiskJob::Make(disks)) => {
             let complete = |d: &NewDisk| NewDisk {
                 packing: d.from.as_ref().and_then(|image| cloud_image::packing(state, image)),
                 format: formats::of_disk(state, s, &d.name),
                 ..d.clone()
             };
-            Some(DiskOrder::Make(disks.iter().map(complete).collect()))
+            Some(DiskJob::Make(disks.iter().map(complete).collect()))
         }
-        Step::Disks(DiskOrder::GoBack { name, .. }) => {
-            Some(DiskOrder::GoBack { name: name.clone(), not_before: history::revert_limit(state, &s.id) })
+        Step::Disks(DiskJob::GoBack { name, .. }) => {
+            Some(DiskJob::GoBack { name: name.clone(), not_before: history::revert_limit(state, &s.id) })
         }
-        Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
-            Some(DiskOrder::Fence(unshared_disks(state, s)))
+        Step::Disks(DiskJob::Fence(_)) if is_left_over(state, s) => {
+            Some(DiskJob::Fence(unshared_disks(state, s)))
         }
-        Step::Disks(DiskOrder::AwaitClosed { .. }) => {
-            let is_reported = s.task.as_ref()?.trouble.is_some();
-            Some(DiskOrder::AwaitClosed { images: unshared_disks(state, s), is_reported })
+        Step::Disks(DiskJob::AwaitClosed { .. }) => {
+            let is_reported = s.task.as_ref()?.last_error.is_some();
+            Some(DiskJob::AwaitClosed { images: unshared_disks(state, s), is_reported })
         }
-        Step::Disks(order) => Some(order.clone()),
+        Step::Disks(job) => Some(job.clone()),
         // (The server shows the error already.)
         Step::Volumes if s.task.as_ref()?.late && ready(state, s).is_err() => None,
         // (There is nothing to do any more: the step ends, or fails.)
-        Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskOrder::Make(Vec::new())),
+        Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskJob::Make(Vec::new())),
         _ => None,
     }
 }
@@ -409,7 +413,7 @@ pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
 
     if changes.is_all {
         let job_of = |server: &Server| {
-            Some(Job { key: job_key(&server.id), order: Order::Disks(order(state, server)?) })
+            Some(Job { key: job_key(&server.id), spec: JobSpec::Disks(disk_job(state, server)?) })
         };
         return JobUpdate::All(servers.by(ServersBy::Work).filter_map(job_of).collect());
     }
@@ -423,30 +427,30 @@ pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
     let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
     let ids = changes.of::<Server>().chain(waiting).chain(of_leftovers).chain(ended);
 
-    let order_of = |id| servers.get(id).and_then(|server| order(state, server)).map(Order::Disks);
+    let order_of = |id| servers.get(id).and_then(|server| disk_job(state, server)).map(JobSpec::Disks);
     JobUpdate::Only(ids.map(|id| (job_key(id), order_of(id))).collect())
 }
 
 /// Takes the outcome of a job, and ends the step that waited for it.
-pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
-    let now = When::from(now);
-    for server in others::grown(state, job) {
+pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
+    let now = Timestamp::from(now);
+    for server in other_services::grown(state, job) {
         record_volume_extension(state, &server, now);
     }
 
-    let Order::Disks(done) = &job.order else { return };
+    let JobSpec::Disks(done) = &job.spec else { return };
     let Some(id) = job.key.strip_prefix(JOB_PREFIX) else { return };
     let Some(server) = state.compute.servers.get(id).cloned() else { return };
 
     // The server may have got another task while the job ran.
-    if order(state, &server).as_ref() != Some(done) {
+    if disk_job(state, &server).as_ref() != Some(done) {
         return;
     }
 
     let is_shelving = server.task.as_ref().is_some_and(|task| task.then == Some(VmState::ShelvedOffloaded));
     match (outcome, ready(state, &server)) {
-        (Outcome::Failed { why, again: false }, _) => fail(state, server, now, why.clone()),
-        (Outcome::Failed { why, again: true }, _) => trouble(state, server, now, Some(why), 0),
+        (JobOutcome::Failed { why, again: false }, _) => fail(state, server, now, why.clone()),
+        (JobOutcome::Failed { why, again: true }, _) => record_error(state, server, now, Some(why), 0),
         // A shelved server keeps its disks, so it does not need the image.
         (_, Err(_)) if is_shelving => advance(state, server, now),
         (_, Err(why)) => fail(state, server, now, why),
@@ -455,7 +459,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
 }
 
 /// No request is at hand when a volume has grown, so the action's request id is derived.
-fn record_volume_extension(state: &mut State, server: &Server, now: When) {
+fn record_volume_extension(state: &mut State, server: &Server, now: Timestamp) {
     let digest = mac(b"extend", &[server.id.as_bytes(), &now.as_micros().to_le_bytes()]);
     let request_id = format!("req-{}", uuid_of(&digest));
     let owner = Some((server.user.clone(), server.project.clone()));
@@ -465,13 +469,13 @@ fn record_volume_extension(state: &mut State, server: &Server, now: When) {
 }
 
 /// Steps that take too long.
-pub fn look_at_the_clock(state: &mut State, now: When) {
+pub fn check_timeouts(state: &mut State, now: Timestamp) {
     let is_due = |s: &&Server| s.deadline().is_some_and(|deadline| deadline < now);
     let due: Vec<Server> =
         state.compute.servers.by(ServersBy::Deadline).take_while(is_due).cloned().collect();
     for s in due {
         let task = s.task.as_ref();
-        let why = task.and_then(|t| t.trouble.clone()).unwrap_or_else(|| match &s.host {
+        let why = task.and_then(|t| t.last_error.clone()).unwrap_or_else(|| match &s.host {
             Some(host) => format!("Host {host} did not do it in time."),
             None => "It was not done in time.".to_owned(),
         });

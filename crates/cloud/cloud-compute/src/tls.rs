@@ -4,7 +4,7 @@ use crate::agents;
 use cloud_api::NoContent;
 use cloud_api::compute::operator::{CaStep, ReplaceCas};
 use cloud_state::compute::{OtherCas, TlsSettings};
-use cloud_state::{Ctx, Done, Halt, Reply, State, Work};
+use cloud_state::{Ctx, Halt, Reply, State, Work, WorkResult};
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
 use serde_json::json;
@@ -26,7 +26,7 @@ fn require_tls(ctx: &Ctx<'_>) -> Result<(), Fault> {
 
 fn run(ctx: &Ctx<'_>, work: TlsWork) -> Result<Output, Halt> {
     let status = if matches!(work, TlsWork::Check(_)) { 400 } else { 500 };
-    let Done::Tls(output) = ctx.work(Work::Tls(work))? else { unreachable!("a result fits its work") };
+    let WorkResult::Tls(output) = ctx.work(Work::Tls(work))? else { unreachable!("a result fits its work") };
     Ok(output.map_err(|why| Fault::new(status, format!("Nothing was changed: {why}.")))?)
 }
 
@@ -56,13 +56,13 @@ pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result
         (CaStep::Prepare, None) => all.other_cas.put(OtherCas { cas: new_cas(ctx)?, is_former: false }),
         (CaStep::Switch, Some(OtherCas { cas, is_former: false })) => {
             let late =
-                all.hosts.iter().find(|host| !ctx.here.announced.accepts(&host.name, &cas.fingerprint));
+                all.hosts.iter().find(|host| !ctx.local.announced.accepts(&host.name, &cas.fingerprint));
             if let Some(host) = late.filter(|_| body.force != Some(true)) {
-                let says = format!(
+                let message = format!(
                     "The agent of {} does not know the new CA yet, and would be shut out.",
                     host.name
                 );
-                return Err(Fault::conflict(says).into());
+                return Err(Fault::conflict(message).into());
             }
             all.other_cas.put(OtherCas { cas: std::mem::replace(&mut settings.cas, cas), is_former: true });
             all.tls.put(settings);
@@ -81,9 +81,9 @@ pub fn replace_cas(ctx: &Ctx<'_>, state: &mut State, body: ReplaceCas) -> Result
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let update: Update = agents::body(ctx)?;
     if update.mode == Some(Mode::Off) {
-        let says = "TLS cannot be turned off: agents that have seen it refuse plain HTTP. The mode \
+        let message = "TLS cannot be turned off: agents that have seen it refuse plain HTTP. The mode \
                     `optional` serves both.";
-        return Err(Fault::bad_request(says).into());
+        return Err(Fault::bad_request(message).into());
     }
     let names = update.names.as_deref().unwrap_or_default();
     if names.len() > NAMES_MAX {

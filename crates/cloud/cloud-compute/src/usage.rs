@@ -4,7 +4,7 @@
 
 use crate::query;
 use cloud_state::compute::{Server, ServersBy, VmState};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::query::timestamp;
 use http_core::{Answer, Cut, Fault};
 use serde_json::{Value, json};
@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 /// The span that is asked for. It ends now at the latest.
 #[derive(Clone, Copy)]
 struct Period {
-    start: When,
-    end: When,
+    start: Timestamp,
+    end: Timestamp,
 }
 
 impl Period {
@@ -46,7 +46,7 @@ fn server_json(ctx: &Ctx<'_>, period: Period, s: &Server) -> Value {
     json!({
         "hours": period.hours(s), "flavor": s.size.name, "instance_id": s.id, "name": s.name,
         "tenant_id": s.project, "memory_mb": s.size.ram_mib, "local_gb": disk_gib(s), "vcpus": s.size.vcpus,
-        "started_at": s.launched.map(When::micros), "ended_at": s.ended.map(When::micros),
+        "started_at": s.launched.map(Timestamp::micros), "ended_at": s.ended.map(Timestamp::micros),
         "state": if s.vm_state == VmState::Deleted { "terminated" } else { s.vm_state.word() }, "uptime": uptime,
     })
 }
@@ -92,8 +92,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let project = ctx.param("project_id");
     if !ctx.caller().has("admin") && ctx.caller().project() != Some(project) {
-        let says = "Policy doesn't allow os_compute_api:os-simple-tenant-usage:show to be performed.";
-        return Err(Fault::forbidden(says).into());
+        let message = "Policy doesn't allow os_compute_api:os-simple-tenant-usage:show to be performed.";
+        return Err(Fault::forbidden(message).into());
     }
     query::only_keys(ctx, 75, &["start", "end", "limit", "marker"])?;
     let (period, all) = (Period::of(ctx)?, &state.compute.servers);

@@ -1,11 +1,11 @@
 //! A server as clients see it.
 
 use crate::common::{bookmark, host_id, links};
-use crate::{others, place};
+use crate::{other_services, scheduler};
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::servers::{self as api, HostStatus, ServerStatus};
 use cloud_state::compute::{Disk, Server, Source, TaskState, VmState};
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 
 /// The response that a server is part of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,16 +79,16 @@ fn attached_volume(disk: &Disk) -> Option<api::AttachedVolume> {
 
 fn details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::ServerDetails {
     let groups: Vec<_> =
-        others::groups(state, s).into_iter().map(|name| api::SecurityGroup { name }).collect();
+        other_services::groups(state, s).into_iter().map(|name| api::SecurityGroup { name }).collect();
     api::ServerDetails {
         zone: match &s.host {
-            Some(host) => place::zone(&state.compute, host),
+            Some(host) => scheduler::zone(&state.compute, host),
             None => s.zone.clone().unwrap_or_default(),
         },
         config_drive: if s.config_drive { "True" } else { "" }.to_owned(),
         key_name: s.key.as_ref().map(|key| key.name.clone()),
-        launched_at: s.launched.map(When::micros),
-        terminated_at: s.ended.map(When::micros),
+        launched_at: s.launched.map(Timestamp::micros),
+        terminated_at: s.ended.map(Timestamp::micros),
         task_state: s.task_state().map(|task| task.word().to_owned()),
         vm_state: s.vm_state.word().to_owned(),
         power_state: s.power_state().into(),
@@ -105,8 +105,10 @@ fn details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::ServerD
 pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Server {
     use ServerStatus::{Active, Build, Deleted, Error, Migrating, Rebuild, Resize, VerifyResize};
     let is_long = matches!(view, View::Show | View::List) || ctx.is_from(75);
-    let reference =
-        |things, id: &String| api::Reference { id: id.clone(), links: vec![bookmark(ctx, things, id)] };
+    let reference = |collection, id: &String| api::Reference {
+        id: id.clone(),
+        links: vec![bookmark(ctx, collection, id)],
+    };
     let status = status(s);
     api::Server {
         id: s.id.clone(),
@@ -129,7 +131,7 @@ pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Serv
         },
         created: s.created.seconds(),
         updated: s.updated.seconds(),
-        addresses: others::addresses(state, s, is_long),
+        addresses: other_services::addresses(state, s, is_long),
         access_v4: s.access_v4.clone(),
         access_v6: s.access_v6.clone(),
         links: links(ctx, "servers", &s.id),

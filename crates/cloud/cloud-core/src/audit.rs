@@ -1,4 +1,4 @@
-//! [`Entry`]: a line of the audit log, which tells who changed what.
+//! [`AuditEntry`]: a line of the audit log, which tells who changed what.
 //!
 //! It takes only ids, names and the action's name: no header, query or other part of a body. So it holds no
 //! secret. [`events`] gives the lines of what the cloud does by itself about failed hosts.
@@ -26,7 +26,7 @@ struct Named {
 
 /// One request that may change something.
 #[derive(Serialize, Debug)]
-pub struct Entry {
+pub struct AuditEntry {
     time: String,
     request: String,
     client: Option<String>,
@@ -60,7 +60,7 @@ fn cut(text: &str) -> String {
 }
 
 fn time(now: Utime) -> String {
-    cloud_state::When::from(now).micros() + "Z"
+    cloud_state::Timestamp::from(now).micros() + "Z"
 }
 
 /// The name of the first resource in a path: empty if it is gone or has none. `None` if the path has no
@@ -124,9 +124,9 @@ pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -
     fences.chain(restarts).map(|event| format!("{event}\n")).collect()
 }
 
-impl Entry {
+impl AuditEntry {
     /// None for a request that only reads, and for those of agents.
-    pub fn begin(now: Utime, request: &Request, state: &State) -> Option<Entry> {
+    pub fn begin(now: Utime, request: &Request, state: &State) -> Option<AuditEntry> {
         if matches!(request.method, Method::Get | Method::Head)
             || request.path.starts_with("/compute/agents/")
         {
@@ -139,7 +139,7 @@ impl Entry {
             .as_ref()
             .and_then(Value::as_object)
             .map(|body| cut(&body.keys().map(String::as_str).collect::<Vec<_>>().join(",")));
-        let mut entry = Entry {
+        let mut entry = AuditEntry {
             time: time(now),
             request: request.id.clone(),
             client: request.header(CLIENT_HEADER).map(str::to_owned),
@@ -180,9 +180,9 @@ impl Entry {
         self.status = Some(answer.status);
         if self.method == "POST" && answer.status < 300 {
             let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-            let things = body.as_object().into_iter().flat_map(|body| body.values());
-            let things = std::iter::once(&body).chain(things);
-            let field = |key: &str| things.clone().find_map(|thing| thing[key].as_str()).map(cut);
+            let resources = body.as_object().into_iter().flat_map(|body| body.values());
+            let resources = std::iter::once(&body).chain(resources);
+            let field = |key: &str| resources.clone().find_map(|resource| resource[key].as_str()).map(cut);
             self.id = field("id");
             if name_in_path(state, &self.path).is_none() {
                 // A new server's response has no name.

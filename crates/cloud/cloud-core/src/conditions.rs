@@ -17,8 +17,9 @@ fn tags(header: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The `N` of `If-Match: revision_number=N`. Clients send it with and without quotes.
-fn wanted_revision(header: &str) -> Result<Option<u64>, Fault> {
-    let bad = |says: &str| Fault::bad_request(format!("Bad if-match request: {says}")).kind("BadRequest");
+fn expected_revision(header: &str) -> Result<Option<u64>, Fault> {
+    let bad =
+        |message: &str| Fault::bad_request(format!("Bad if-match request: {message}")).kind("BadRequest");
     let mut numbers = tags(header).filter_map(|t| t.trim_matches('"').strip_prefix("revision_number="));
     match (numbers.next(), numbers.next()) {
         (None, _) => Ok(None),
@@ -39,11 +40,11 @@ pub fn check(ctx: &Ctx<'_>, service: &Service, before: &State, answer: Answer) -
     let etag = answer.header("etag");
     let existed = !(request.method == Method::Put && answer.status == 201);
     if let Some(header) = request.header("if-match") {
-        let wanted = if service.kind == network::SERVICE.kind { wanted_revision(header)? } else { None };
-        match wanted.and_then(|wanted| Some((wanted, network::revision(ctx, before)?))) {
-            Some((wanted, current)) if wanted != current => {
-                let says = format!("Constrained to {wanted}, but current revision is {current}");
-                return Err(failed(says).kind("RevisionNumberConstraintFailed"));
+        let expected = if service.kind == network::SERVICE.kind { expected_revision(header)? } else { None };
+        match expected.and_then(|expected| Some((expected, network::revision(ctx, before)?))) {
+            Some((expected, current)) if expected != current => {
+                let message = format!("Constrained to {expected}, but current revision is {current}");
+                return Err(failed(message).kind("RevisionNumberConstraintFailed"));
             }
             Some(_) => {}
             None if tags(header).any(|t| Some(t) == etag || t == "*" && existed) => {}

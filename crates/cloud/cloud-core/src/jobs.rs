@@ -5,7 +5,7 @@
 //! deletion.
 
 use cloud_state::jobs::JobUpdate;
-pub use cloud_state::jobs::{Job, Order, Outcome};
+pub use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Utime;
@@ -19,9 +19,9 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A change of what is carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "nearly every turn is a beginning")]
-pub enum Turn {
+pub enum JobTransition {
     /// Begin with this, under a number that no other order had.
-    Begin(u64, Order),
+    Begin(u64, JobSpec),
     /// Nobody wants this any more. It ends as soon as it can, and tells when it has; its result is not heard.
     End(u64),
 }
@@ -29,7 +29,7 @@ pub enum Turn {
 #[derive(Debug)]
 struct Running {
     number: u64,
-    order: Order,
+    spec: JobSpec,
     lane: Lane,
     /// It was told to end.
     is_ending: bool,
@@ -38,7 +38,7 @@ struct Running {
 /// An order that does not begin again before its time.
 #[derive(Debug)]
 struct Pause {
-    order: Order,
+    spec: JobSpec,
     until: Utime,
     wait: Duration,
 }
@@ -53,7 +53,7 @@ type Lane = BTreeSet<String>;
 #[derive(Debug, Default)]
 pub struct Jobs {
     last: u64,
-    wanted: BTreeMap<Key, Order>,
+    desired: BTreeMap<Key, JobSpec>,
     /// Those that may be able to start. A key that cannot is put back when its obstacle ends.
     ready: BTreeSet<Key>,
     /// Those of them that wait for room in their lanes.
@@ -63,37 +63,37 @@ pub struct Jobs {
     /// The ends of the pauses.
     timers: BTreeSet<(Utime, Key)>,
     /// Their results are not committed yet: the records still want what was done.
-    told: BTreeSet<Key>,
+    uncommitted: BTreeSet<Key>,
     proposed: BTreeSet<Key>,
 }
 
 impl Jobs {
     /// Takes what a service's records want now. Returns the orders that must end.
-    pub fn update(&mut self, service: usize, update: JobUpdate) -> Vec<Turn> {
-        let orders = match update {
-            JobUpdate::Only(orders) => orders,
+    pub fn update(&mut self, service: usize, update: JobUpdate) -> Vec<JobTransition> {
+        let specs = match update {
+            JobUpdate::Only(specs) => specs,
             JobUpdate::All(jobs) => {
-                let old = self.wanted.range((service, String::new())..(service + 1, String::new()));
+                let old = self.desired.range((service, String::new())..(service + 1, String::new()));
                 let old = old.map(|((_, key), _)| (key.clone(), None));
-                let mut orders: BTreeMap<_, _> = old.collect();
-                orders.extend(jobs.into_iter().map(|job| (job.key, Some(job.order))));
-                orders
+                let mut specs: BTreeMap<_, _> = old.collect();
+                specs.extend(jobs.into_iter().map(|job| (job.key, Some(job.spec))));
+                specs
             }
         };
         let mut turns = Vec::new();
-        for (key, order) in orders {
+        for (key, spec) in specs {
             let key = (service, key);
-            if self.wanted.get(&key) == order.as_ref() {
+            if self.desired.get(&key) == spec.as_ref() {
                 continue;
             }
             if let Some(running) = self.running.get_mut(&key) {
                 end(running, &mut turns);
             }
-            if let Some(order) = order {
+            if let Some(spec) = spec {
                 self.ready.insert(key.clone());
-                self.wanted.insert(key, order);
+                self.desired.insert(key, spec);
             } else {
-                self.wanted.remove(&key);
+                self.desired.remove(&key);
                 self.ready.remove(&key);
                 self.paused.remove(&key);
             }
@@ -102,29 +102,29 @@ impl Jobs {
     }
 
     /// Starts as many orders as there is room for.
-    pub fn start(&mut self, now: Utime) -> Vec<Turn> {
+    pub fn start(&mut self, now: Utime) -> Vec<JobTransition> {
         while self.timers.first().is_some_and(|(until, _)| *until <= now) {
             self.ready.extend(self.timers.pop_first().map(|(_, key)| key));
         }
         for key in std::mem::take(&mut self.ready) {
-            if let Some(order) = self.wanted.get(&key) {
-                self.queued.entry(order.clusters()).or_default().insert(key);
+            if let Some(spec) = self.desired.get(&key) {
+                self.queued.entry(spec.clusters()).or_default().insert(key);
             }
         }
         let mut turns = Vec::new();
         for (lane, queue) in &mut self.queued {
-            let mut room = AT_ONCE - self.running.values().filter(|r| r.lane == *lane).count();
-            while room > 0
+            let mut free_slots = AT_ONCE - self.running.values().filter(|r| r.lane == *lane).count();
+            while free_slots > 0
                 && let Some(key) = queue.pop_first()
             {
-                let Some(order) = self.wanted.get(&key).filter(|o| o.clusters() == *lane) else { continue };
-                let is_told = self.told.contains(&key) || self.proposed.contains(&key);
-                let is_early = self.paused.get(&key).is_some_and(|p| p.order == *order && now < p.until);
-                if !is_told && !is_early && !self.running.contains_key(&key) {
-                    (self.last, room) = (self.last + 1, room - 1);
-                    turns.push(Turn::Begin(self.last, order.clone()));
-                    let (order, lane) = (order.clone(), lane.clone());
-                    self.running.insert(key, Running { number: self.last, order, lane, is_ending: false });
+                let Some(spec) = self.desired.get(&key).filter(|o| o.clusters() == *lane) else { continue };
+                let is_uncommitted = self.uncommitted.contains(&key) || self.proposed.contains(&key);
+                let is_early = self.paused.get(&key).is_some_and(|p| p.spec == *spec && now < p.until);
+                if !is_uncommitted && !is_early && !self.running.contains_key(&key) {
+                    (self.last, free_slots) = (self.last + 1, free_slots - 1);
+                    turns.push(JobTransition::Begin(self.last, spec.clone()));
+                    let (spec, lane) = (spec.clone(), lane.clone());
+                    self.running.insert(key, Running { number: self.last, spec, lane, is_ending: false });
                 }
             }
         }
@@ -133,28 +133,28 @@ impl Jobs {
     }
 
     /// An order was carried out, or has ended. Gives its job, if somebody still wants to know.
-    pub fn done(&mut self, now: Utime, number: u64, outcome: &Outcome) -> Option<Job> {
+    pub fn done(&mut self, now: Utime, number: u64, outcome: &JobOutcome) -> Option<Job> {
         let key = self.running.iter().find(|(_, r)| r.number == number).map(|(key, _)| key.clone())?;
-        let Running { order, is_ending, .. } = self.running.remove(&key)?;
+        let Running { spec, is_ending, .. } = self.running.remove(&key)?;
         if is_ending {
             self.ready.insert(key);
             return None;
         }
         match outcome {
-            Outcome::Later(wait) => {
-                self.pause(key, Pause { order, until: now + *wait, wait: WAIT });
+            JobOutcome::Later(wait) => {
+                self.pause(key, Pause { spec, until: now + *wait, wait: WAIT });
                 return None;
             }
             // (A record may go on wanting an order that has failed for good.)
-            Outcome::Failed { .. } => {
-                let before = self.paused.get(&key).filter(|p| p.order == order);
+            JobOutcome::Failed { .. } => {
+                let before = self.paused.get(&key).filter(|p| p.spec == spec);
                 let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));
-                self.pause(key.clone(), Pause { order: order.clone(), until: now + wait, wait });
+                self.pause(key.clone(), Pause { spec: spec.clone(), until: now + wait, wait });
             }
             _ => drop(self.paused.remove(&key)),
         }
-        self.told.insert(key.clone());
-        Some(Job { key: key.1, order })
+        self.uncommitted.insert(key.clone());
+        Some(Job { key: key.1, spec })
     }
     fn pause(&mut self, key: Key, pause: Pause) {
         self.timers.insert((pause.until, key.clone()));
@@ -163,14 +163,14 @@ impl Jobs {
 
     /// The results that were told are proposed.
     pub fn proposed(&mut self) {
-        self.proposed.append(&mut self.told);
+        self.proposed.append(&mut self.uncommitted);
     }
     /// They are committed, or changed nothing.
     pub fn committed(&mut self) {
         self.ready.extend(std::mem::take(&mut self.proposed));
     }
     /// This member leads no more, or begins to, or its proposal was refused. All that is wanted is forgotten.
-    pub fn begin_anew(&mut self) -> Vec<Turn> {
+    pub fn begin_anew(&mut self) -> Vec<JobTransition> {
         let mut turns = Vec::new();
         self.running.values_mut().for_each(|r| end(r, &mut turns));
         *self = Jobs { last: self.last, running: std::mem::take(&mut self.running), ..Jobs::default() };
@@ -178,10 +178,10 @@ impl Jobs {
     }
 }
 
-fn end(r: &mut Running, turns: &mut Vec<Turn>) {
+fn end(r: &mut Running, turns: &mut Vec<JobTransition>) {
     if !r.is_ending {
         r.is_ending = true;
-        turns.push(Turn::End(r.number));
+        turns.push(JobTransition::End(r.number));
     }
 }
 
@@ -189,14 +189,14 @@ fn end(r: &mut Running, turns: &mut Vec<Turn>) {
 mod tests {
     use super::*;
 
-    fn order(n: u32) -> Order {
-        Order::Image(cloud_state::image::Order::Delete { image: n.to_string() })
+    fn spec(n: u32) -> JobSpec {
+        JobSpec::Image(cloud_state::image::ImageJob::Delete { image: n.to_string() })
     }
     fn job(key: &str, n: u32) -> Job {
-        Job { key: key.into(), order: order(n) }
+        Job { key: key.into(), spec: spec(n) }
     }
     impl Jobs {
-        fn want(&mut self, now: Utime, all: impl IntoIterator<Item = Job>) -> Vec<Turn> {
+        fn want(&mut self, now: Utime, all: impl IntoIterator<Item = Job>) -> Vec<JobTransition> {
             [self.update(0, JobUpdate::All(all.into_iter().collect())), self.start(now)].concat()
         }
     }
@@ -207,31 +207,31 @@ mod tests {
     #[test]
     fn an_order_runs_once_until_its_result_is_committed() {
         let mut jobs = Jobs::default();
-        assert_eq!(jobs.want(at(1), [job("a", 1)]), [Turn::Begin(1, order(1))]);
+        assert_eq!(jobs.want(at(1), [job("a", 1)]), [JobTransition::Begin(1, spec(1))]);
         assert_eq!(jobs.want(at(2), [job("a", 1)]), []);
-        assert_eq!(jobs.done(at(3), 1, &Outcome::Done), Some(job("a", 1)));
-        assert_eq!(jobs.done(at(3), 1, &Outcome::Done), None);
+        assert_eq!(jobs.done(at(3), 1, &JobOutcome::Done), Some(job("a", 1)));
+        assert_eq!(jobs.done(at(3), 1, &JobOutcome::Done), None);
         assert_eq!(jobs.want(at(3), [job("a", 1)]), [], "the committed record does not know yet");
         jobs.proposed();
         assert_eq!(jobs.want(at(3), [job("a", 1)]), []);
         jobs.committed();
-        assert_eq!(jobs.want(at(4), [job("a", 2)]), [Turn::Begin(2, order(2))]);
-        assert_eq!(jobs.want(at(4), [job("a", 3)]), [Turn::End(2)]);
+        assert_eq!(jobs.want(at(4), [job("a", 2)]), [JobTransition::Begin(2, spec(2))]);
+        assert_eq!(jobs.want(at(4), [job("a", 3)]), [JobTransition::End(2)]);
         assert_eq!(jobs.want(at(4), [job("a", 3)]), [], "the first has not ended yet");
-        assert_eq!(jobs.done(at(5), 2, &Outcome::Done), None, "nobody wants to know");
-        assert_eq!(jobs.want(at(5), [job("a", 3)]), [Turn::Begin(3, order(3))]);
-        assert_eq!(jobs.want(at(5), []), [Turn::End(3)]);
-        assert_eq!(jobs.done(at(5), 3, &Outcome::Done), None);
+        assert_eq!(jobs.done(at(5), 2, &JobOutcome::Done), None, "nobody wants to know");
+        assert_eq!(jobs.want(at(5), [job("a", 3)]), [JobTransition::Begin(3, spec(3))]);
+        assert_eq!(jobs.want(at(5), []), [JobTransition::End(3)]);
+        assert_eq!(jobs.done(at(5), 3, &JobOutcome::Done), None);
     }
 
     #[test]
     fn what_fails_is_tried_again_more_and_more_seldom() {
         let (mut jobs, mut now, mut waits) = (Jobs::default(), 100, Vec::new());
         for n in 0..9 {
-            let failed = Outcome::Failed { why: "no".into(), again: n % 2 == 0 };
+            let failed = JobOutcome::Failed { why: "no".into(), again: n % 2 == 0 };
             let began = now;
             let number = loop {
-                if let [Turn::Begin(number, _)] = jobs.want(at(now), [job("a", 1)])[..] {
+                if let [JobTransition::Begin(number, _)] = jobs.want(at(now), [job("a", 1)])[..] {
                     break number;
                 }
                 now += 1;
@@ -250,7 +250,7 @@ mod tests {
     fn what_has_nothing_to_tell_is_asked_again_after_its_time() {
         let mut jobs = Jobs::default();
         jobs.want(at(1), [job("a", 1)]);
-        assert_eq!(jobs.done(at(1), 1, &Outcome::Later(Duration::from_secs(9))), None);
+        assert_eq!(jobs.done(at(1), 1, &JobOutcome::Later(Duration::from_secs(9))), None);
         assert_eq!(jobs.want(at(9), [job("a", 1)]), []);
         assert_eq!(jobs.want(at(10), [job("a", 1)]).len(), 1);
     }
@@ -260,10 +260,10 @@ mod tests {
         let mut jobs = Jobs::default();
         assert_eq!(jobs.want(at(1), [job("a", 1), job("b", 1)]).len(), 2);
         assert_eq!(jobs.update(1, JobUpdate::All(Vec::new())), [], "those are another service's");
-        assert_eq!(jobs.update(0, JobUpdate::Only([("b".into(), None)].into())), [Turn::End(2)]);
-        jobs.update(0, JobUpdate::Only([("b".into(), Some(job("b", 1).order))].into()));
-        assert_eq!((jobs.start(at(2)), jobs.done(at(2), 2, &Outcome::Done)), (vec![], None));
-        assert_eq!(jobs.start(at(2)), [Turn::Begin(3, job("b", 1).order)]);
+        assert_eq!(jobs.update(0, JobUpdate::Only([("b".into(), None)].into())), [JobTransition::End(2)]);
+        jobs.update(0, JobUpdate::Only([("b".into(), Some(job("b", 1).spec))].into()));
+        assert_eq!((jobs.start(at(2)), jobs.done(at(2), 2, &JobOutcome::Done)), (vec![], None));
+        assert_eq!(jobs.start(at(2)), [JobTransition::Begin(3, job("b", 1).spec)]);
     }
 
     #[test]
@@ -272,12 +272,15 @@ mod tests {
         let account = Account { cluster: Some("silent".into()), user: "u".into() };
         let pool = CephPool { account, name: "p".into() };
         let stuck = (0..200).map(|n| {
-            let order = cloud_state::volume::Order::Delete { volume: pool.locate(n.to_string()) };
-            Job { key: n.to_string(), order: Order::Volume(order) }
+            let spec = cloud_state::volume::VolumeJob::Delete { volume: pool.locate(n.to_string()) };
+            Job { key: n.to_string(), spec: JobSpec::Volume(spec) }
         });
         let mut jobs = Jobs::default();
         assert_eq!(jobs.want(at(1), stuck.clone()).len(), AT_ONCE);
-        assert_eq!(jobs.want(at(2), stuck.chain([job("z", 1)])), [Turn::Begin(AT_ONCE as u64 + 1, order(1))]);
+        assert_eq!(
+            jobs.want(at(2), stuck.chain([job("z", 1)])),
+            [JobTransition::Begin(AT_ONCE as u64 + 1, spec(1))]
+        );
     }
 
     #[test]
@@ -285,11 +288,11 @@ mod tests {
         let mut jobs = Jobs::default();
         let all = || (0..200).map(|n| job(&n.to_string(), n));
         assert_eq!(jobs.want(at(1), all()).len(), AT_ONCE);
-        jobs.done(at(1), 1, &Outcome::Done).unwrap();
+        jobs.done(at(1), 1, &JobOutcome::Done).unwrap();
         assert_eq!(jobs.want(at(1), all()).len(), 1);
         assert_eq!(jobs.begin_anew().len(), AT_ONCE);
         assert_eq!(jobs.want(at(1), all()).len(), 0, "they have not ended yet");
-        (2..=AT_ONCE as u64 + 1).for_each(|n| assert!(jobs.done(at(1), n, &Outcome::Done).is_none()));
+        (2..=AT_ONCE as u64 + 1).for_each(|n| assert!(jobs.done(at(1), n, &JobOutcome::Done).is_none()));
         assert_eq!(jobs.want(at(1), all()).len(), AT_ONCE);
     }
 }

@@ -27,9 +27,9 @@ mod waiters;
 mod waiting;
 mod wire;
 
-pub use cloud_state::{Ceph, Done, HostFailure, Options, Password, State, When, Work, storage};
+pub use cloud_state::{Ceph, HostFailure, Options, Password, State, Timestamp, Work, WorkResult, storage};
 pub use machine::{Cloud, CloudEffect, CloudEvent};
-pub use wire::{Asked, Edge, Told};
+pub use wire::{Edge, ForwardedRequest, ForwardedResponse};
 pub use {
     cloud_compute as compute, cloud_identity as identity, cloud_image as image, cloud_import as import,
     cloud_network as network, cloud_placement as placement, cloud_volume as volume,

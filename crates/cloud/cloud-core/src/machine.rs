@@ -7,12 +7,12 @@
 //!   that loses the leader asks the next one the same again; whoever leads then finds the answer, or makes
 //!   the change for the first time.
 
-use crate::jobs::{self, Jobs, Turn};
+use crate::jobs::{self, JobTransition, Jobs};
 use crate::limits::{self, RateLimiter};
 use crate::members::{self, MemberId, Membership, Secrets};
 use crate::waiters::Waiters;
-use crate::waiting::{Ask, Checks, Origin};
-use crate::wire::{Asked, Edge, Told, packed};
+use crate::waiting::{Checks, InFlightRequest, RequestOrigin};
+use crate::wire::{Edge, ForwardedRequest, ForwardedResponse, packed};
 use crate::{audit, conditions, service};
 use bytes::Bytes;
 use cloud_compute as compute;
@@ -25,7 +25,7 @@ use cloud_state::rights::{Grant, Target};
 use cloud_state::service::{May, Run};
 use cloud_state::storage::Health;
 use cloud_state::vault::{Vault, mac};
-use cloud_state::{Ceph, Ctx, Done, Halt, Here, Options, Service, State, Work, rights};
+use cloud_state::{Ceph, Ctx, Halt, LocalState, Options, Service, State, Work, WorkResult, rights};
 use cloud_volume as volume;
 use http_core::{Answer, Fault, Form, Found, Method, Params, Request, find};
 use levels::{CloudLevel, Level};
@@ -46,7 +46,7 @@ const SHARE_MAX: usize = 500;
 /// They share it while their requests and answers have no more bytes. The log takes 32 MiB.
 const SHARE_BYTES_MAX: usize = 8 << 20;
 /// A request that waits for a majority or the leader is given up after so long.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Requests that wait for news: agents of hosts, above all.
 const WAITERS_MAX: usize = 20_000;
 /// Woken requests that one [`CloudEvent::Resume`] answers. A change that concerns thousands of hosts must not
@@ -61,9 +61,9 @@ pub enum CloudEvent {
     /// A client asks; the number is for its answer.
     Request(u64, Request),
     /// Work that was ordered by [`CloudEffect::Work`] is done.
-    Done(u64, Done),
+    Done(u64, WorkResult),
     /// An order of [`CloudEffect::Job`] was carried out, or failed.
-    JobDone(u64, jobs::Outcome),
+    JobDone(u64, jobs::JobOutcome),
     /// News of the cloud's own Ceph cluster.
     Ceph(Ceph),
     /// News of the backend with this name.
@@ -85,7 +85,7 @@ pub enum CloudEffect {
     /// Do this elsewhere; [`CloudEvent::Done`] brings the result.
     Work(u64, Work),
     /// Begin or end work outside of the state; [`CloudEvent::JobDone`] brings the result.
-    Job(Turn),
+    Job(JobTransition),
     /// Send [`CloudEvent::Resume`] when other work has had its turn.
     Resume,
     /// The members, or their shared address, have changed.
@@ -99,8 +99,8 @@ type Out = Vec<Effect<Edge, CloudEffect>>;
 /// An answer that waits for the change that it speaks of.
 #[derive(Debug)]
 struct Waiting {
-    ask: Ask,
-    asked: replica::Asked,
+    in_flight: InFlightRequest,
+    request_id: replica::RequestId,
     answer: Answer,
 }
 
@@ -110,7 +110,7 @@ pub struct Cloud {
     /// As the program was last told.
     membership: Membership,
     vault: Vault,
-    here: Here,
+    local: LocalState,
     state: State,
     /// The state after all changes that the leader has accepted.
     next: State,
@@ -119,15 +119,15 @@ pub struct Cloud {
     answers: Answers,
     proposals: Proposals<Waiting>,
     /// Requests that the leader was handed, by their numbers.
-    handed: BTreeMap<u64, Ask>,
-    handed_last: u64,
+    forwarded: BTreeMap<u64, InFlightRequest>,
+    last_forwarded: u64,
     /// At the leader: the sessions by which other members forward.
     sessions: BTreeSet<SessionId>,
     checks: Checks,
     rates: RateLimiter,
-    deferred: Deferred<Ask>,
+    deferred: Deferred<InFlightRequest>,
     /// Requests that have nothing new to hear yet.
-    waiters: Waiters<Ask>,
+    waiters: Waiters<InFlightRequest>,
     /// A [`CloudEvent::Resume`] is on its way.
     is_resuming: bool,
     jobs: Jobs,
@@ -142,7 +142,7 @@ pub struct Cloud {
 enum Outcome {
     Answer(Answer),
     /// An answer, once the change is durable.
-    Changed(replica::Asked, Answer),
+    Changed(replica::RequestId, Answer),
     Forward,
     Work(Work),
     Wait(Vec<TopicId>),
@@ -154,17 +154,17 @@ enum Outcome {
 
 /// A request as the leader remembers it. Its dice are like no other's; a client that wants to ask again by
 /// itself names it (`Idempotency-Key`), and is told the same if it asks for the same.
-fn asked(request: &Request, user: Option<&str>) -> replica::Asked {
+fn request_id_of(request: &Request, user: Option<&str>) -> replica::RequestId {
     let name = match (request.header("idempotency-key"), user) {
         (Some(key), Some(user)) => {
             let what = [user, key, request.method.name(), &request.path, &request.query];
             let what = what.map(str::as_bytes);
             mac(b"asked again", &[what[0], what[1], what[2], what[3], what[4], &request.body])
         }
-        _ => mac(b"asked", &[&request.dice]),
+        _ => mac(b"asked", &[&request.random]),
     };
     let number = |b: &[u8]| b.iter().fold(0, |n, b| n << 8 | u64::from(*b)) | 1;
-    replica::Asked { client: number(&name[..8]), kind: Asked::KIND, tid: number(&name[8..16]) }
+    replica::RequestId { client: number(&name[..8]), kind: ForwardedRequest::KIND, tid: number(&name[8..16]) }
 }
 
 /// The caller, if the token is good for this call, and its user is within the rate limit.
@@ -172,7 +172,7 @@ fn admit(
     ctx: &Ctx<'_>,
     state: &State,
     rates: &mut RateLimiter,
-    ask: &Ask,
+    in_flight: &InFlightRequest,
     (service, path): (&Service, &str),
 ) -> Result<Caller, Halt> {
     let caller = identity::authenticate(ctx, state)?;
@@ -181,8 +181,8 @@ fn admit(
     }
     // A stock service asks on behalf of all its users.
     let is_exempt = [Grant::Admin, Grant::Service].iter().any(|g| g.allows(&caller, &Target::default()));
-    if !is_exempt && !ask.is_admitted.replace(true) {
-        rates.admit(ctx.now, &caller.token.user, ctx.here.options.rate_limit_per_user)?;
+    if !is_exempt && !in_flight.is_admitted.replace(true) {
+        rates.admit(ctx.now, &caller.token.user, ctx.local.options.rate_limit_per_user)?;
     }
     Ok(caller)
 }
@@ -201,19 +201,19 @@ impl Cloud {
         let state = State::take(&Vault::new(&secrets), &mut keys);
         let secrets = members::secret::newer(&state.members, &secrets).cloned().unwrap_or(secrets);
         let vault = Vault::new(&secrets);
-        let mut here = Here::new(own, secrets, options, key);
-        here.generations = state.generations(None);
+        let mut local = LocalState::new(own, secrets, options, key);
+        local.generations = state.generations(None);
         Cloud {
             membership: Membership::of(&state.members),
-            here,
+            local,
             next: state.clone(),
             state,
             vault,
             answers: Answers::take(&mut keys),
             proposals: Proposals::load(&keys),
-            handed: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
             // A late answer to this member's last process must fit no request of this one.
-            handed_last: mac(&key, &[b"handed"])[..7].iter().fold(0, |n, b| n << 8 | u64::from(*b)),
+            last_forwarded: mac(&key, &[b"handed"])[..7].iter().fold(0, |n, b| n << 8 | u64::from(*b)),
             sessions: BTreeSet::new(),
             checks: Checks::default(),
             rates: RateLimiter::default(),
@@ -230,22 +230,22 @@ impl Cloud {
     }
 
     /// The keys of a new cloud's store.
-    pub fn first(secret: &[u8; 32], first: &identity::First) -> Stored {
+    pub fn first(secret: &[u8; 32], first: &identity::BootstrapOptions) -> Stored {
         Cloud::first_with_tls(secret, first, None)
     }
     /// The same for a cloud that may have TLS from its first request on.
     pub fn first_with_tls(
         secret: &[u8; 32],
-        first: &identity::First,
+        first: &identity::BootstrapOptions,
         tls: Option<compute::TlsSettings>,
     ) -> Stored {
         let mut state = State::default();
         if let Some(tls) = tls {
             state.compute.tls.put(tls);
         }
-        state.members.incarnation.put(members::Incarnation::first(mac(&first.dice, &[b"incarnation"])));
+        state.members.incarnation.put(members::Incarnation::first(mac(&first.random, &[b"incarnation"])));
         identity::begin(&mut state.identity, first, service::SERVICES);
-        volume::begin(&mut state.volume, first.now.into(), &first.dice);
+        volume::begin(&mut state.volume, first.now.into(), &first.random);
         let mut batch = Batch::default();
         state.stage(&Vault::new(secret), &mut batch);
         batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect()
@@ -257,7 +257,7 @@ impl Cloud {
         self
     }
     fn install(&mut self, state: State) {
-        (self.here.generations, self.here.plans) = (state.generations(None), Default::default());
+        (self.local.generations, self.local.plans) = (state.generations(None), Default::default());
         (self.next, self.state, self.proposed) = (state.clone(), state, None);
         self.commits += 1;
         self.changes.is_all = true;
@@ -266,7 +266,7 @@ impl Cloud {
 
     /// What the metrics are read from.
     pub fn metrics(&self) -> cloud_state::metrics::Snapshot {
-        cloud_state::metrics::Snapshot { state: self.state.clone(), backends: self.here.backends.clone() }
+        cloud_state::metrics::Snapshot { state: self.state.clone(), backends: self.local.backends.clone() }
     }
     /// The committed state.
     pub fn state(&self) -> &State {
@@ -279,8 +279,8 @@ impl Cloud {
     }
 
     /// What this member knows for itself.
-    pub fn here(&self) -> &Here {
-        &self.here
+    pub fn local(&self) -> &LocalState {
+        &self.local
     }
 
     /// The members' records, as committed.
@@ -290,100 +290,109 @@ impl Cloud {
 
     /// This member's view of the others.
     pub fn view(&self) -> &View {
-        &self.here.members
+        &self.local.members
     }
 
     fn can_serve(&self) -> bool {
         self.readable && self.quorum.leader.is_some()
     }
 
-    fn tell(&self, origin: Origin, answer: Answer, out: &mut Out) {
+    fn respond(&self, origin: RequestOrigin, answer: Answer, out: &mut Out) {
         out.push(match origin {
-            Origin::Here(number) => Effect::Own(CloudEffect::Answer(number, answer)),
-            Origin::Member(session, tid) => Effect::Send(session, message(&Told(answer)).with_tid(tid)),
+            RequestOrigin::Local(number) => Effect::Own(CloudEffect::Answer(number, answer)),
+            RequestOrigin::Member(session, tid) => {
+                Effect::Send(session, message(&ForwardedResponse(answer)).with_tid(tid))
+            }
         });
     }
-    fn refuse(&self, ask: &Ask, fault: &Fault, out: &mut Out) {
-        self.tell(ask.origin, service::refusal(&ask.request, fault), out);
+    fn refuse(&self, in_flight: &InFlightRequest, fault: &Fault, out: &mut Out) {
+        self.respond(in_flight.origin, service::refusal(&in_flight.request, fault), out);
     }
-    fn busy(&self, ask: &Ask, out: &mut Out) {
-        self.refuse(ask, &Fault::busy("The cloud is busy, or has no majority. Ask again later."), out);
+    fn busy(&self, in_flight: &InFlightRequest, out: &mut Out) {
+        self.refuse(in_flight, &Fault::busy("The cloud is busy, or has no majority. Ask again later."), out);
     }
     /// An agent gives up on a report, and sends newer ones to another member. So none waits for an election.
-    fn may_be_overtaken(&self, ask: &Ask) -> bool {
-        self.view().in_log.len() > 1 && ask.request.path.ends_with("/told")
+    fn may_be_overtaken(&self, in_flight: &InFlightRequest) -> bool {
+        self.view().in_log.len() > 1 && in_flight.request.path.ends_with("/told")
     }
-    fn park(&mut self, ask: Ask, out: &mut Out) {
-        if self.quorum.leader.is_none() && self.may_be_overtaken(&ask) {
-            self.busy(&ask, out);
-        } else if let Err(ask) = self.deferred.push(ask) {
-            self.busy(&ask, out);
+    fn park(&mut self, in_flight: InFlightRequest, out: &mut Out) {
+        if self.quorum.leader.is_none() && self.may_be_overtaken(&in_flight) {
+            self.busy(&in_flight, out);
+        } else if let Err(in_flight) = self.deferred.push(in_flight) {
+            self.busy(&in_flight, out);
         }
     }
 
-    fn remembered(&self, asked: &replica::Asked) -> Option<Answer> {
-        let sealed = &self.answers.answer(asked)?.front;
+    fn remembered(&self, request_id: &replica::RequestId) -> Option<Answer> {
+        let sealed = &self.answers.answer(request_id)?.front;
         let open = self.vault.open(ANSWER, sealed)?;
         denc::from_bytes_exact(&Bytes::copy_from_slice(&open)).ok()
     }
 
     /// Takes a request as far as it goes.
-    fn run(&mut self, now: Utime, ask: Ask, out: &mut Out) {
+    fn run(&mut self, now: Utime, in_flight: InFlightRequest, out: &mut Out) {
         // The member that forwarded it has gone, or asks again.
-        if matches!(ask.origin, Origin::Member(session, _) if !self.sessions.contains(&session)) {
+        if matches!(in_flight.origin, RequestOrigin::Member(session, _) if !self.sessions.contains(&session))
+        {
             return;
         }
         let next = self.proposals.waiting_for_next();
-        let bytes: usize = next.iter().map(|w| w.ask.request.len_bytes() + w.answer.body.len()).sum();
+        let bytes: usize = next.iter().map(|w| w.in_flight.request.len_bytes() + w.answer.body.len()).sum();
         let is_full = self.quorum.leads && (next.len() >= SHARE_MAX || bytes >= SHARE_BYTES_MAX);
         if !self.can_serve() || is_full {
-            return self.park(ask, out);
+            return self.park(in_flight, out);
         }
-        match self.outcome(now, &ask) {
-            Outcome::Answer(answer) => self.tell(ask.origin, answer, out),
-            Outcome::Changed(asked, answer) => self.proposals.wait(Waiting { ask, asked, answer }),
+        match self.outcome(now, &in_flight) {
+            Outcome::Answer(answer) => self.respond(in_flight.origin, answer, out),
+            Outcome::Changed(request_id, answer) => {
+                self.proposals.wait(Waiting { in_flight, request_id, answer })
+            }
             Outcome::Waits => {}
-            Outcome::Pending(_) if has_waited(&ask, now) || self.waiters.len() >= WAITERS_MAX => {
+            Outcome::Pending(_) if has_waited(&in_flight, now) || self.waiters.len() >= WAITERS_MAX => {
                 self.refuse(
-                    &ask,
+                    &in_flight,
                     &Fault::busy("The change is under way, but not complete. Ask again later."),
                     out,
                 );
             }
-            Outcome::Pending(topic) => self.waiters.add(Ask { is_pending: true, ..ask }, vec![topic]),
-            Outcome::Wait(_) if has_waited(&ask, now) => self.tell(ask.origin, Answer::empty(304), out),
-            Outcome::Wait(_) if self.waiters.len() >= WAITERS_MAX => self.busy(&ask, out),
-            Outcome::Wait(topics) => self.waiters.add(ask, topics),
-            Outcome::Forward if matches!(ask.origin, Origin::Member(..)) => {}
+            Outcome::Pending(topic) => {
+                self.waiters.add(InFlightRequest { is_pending: true, ..in_flight }, vec![topic])
+            }
+            Outcome::Wait(_) if has_waited(&in_flight, now) => {
+                self.respond(in_flight.origin, Answer::empty(304), out)
+            }
+            Outcome::Wait(_) if self.waiters.len() >= WAITERS_MAX => self.busy(&in_flight, out),
+            Outcome::Wait(topics) => self.waiters.add(in_flight, topics),
+            Outcome::Forward if matches!(in_flight.origin, RequestOrigin::Member(..)) => {}
             Outcome::Forward => {
-                self.handed_last += 1;
-                let msg = message(&Asked(ask.request.clone())).with_tid(self.handed_last);
-                self.handed.insert(self.handed_last, ask);
+                self.last_forwarded += 1;
+                let msg = message(&ForwardedRequest(in_flight.request.clone())).with_tid(self.last_forwarded);
+                self.forwarded.insert(self.last_forwarded, in_flight);
                 out.push(Effect::Forward(GATE, Edge, msg));
             }
-            Outcome::Work(work) => match self.checks.add(ask, &work) {
+            Outcome::Work(work) => match self.checks.add(in_flight, &work) {
                 Ok(Some(number)) => out.push(Effect::Own(CloudEffect::Work(number, work))),
                 Ok(None) => {}
-                Err(ask) => {
+                Err(in_flight) => {
                     if let Work::Check { who, .. } = &work {
-                        self.here.logins.forget(who);
+                        self.local.logins.forget(who);
                     }
-                    self.busy(&ask, out);
+                    self.busy(&in_flight, out);
                 }
             },
         }
     }
 
-    fn outcome(&mut self, now: Utime, ask: &Ask) -> Outcome {
-        let request = &ask.request;
+    fn outcome(&mut self, now: Utime, in_flight: &InFlightRequest) -> Outcome {
+        let request = &in_flight.request;
         let Some((service, path, root)) = service::find(request) else {
-            let says = Fault::not_found("No service of this cloud is there.");
-            return Outcome::Answer(service::refusal(request, &says));
+            let message = Fault::not_found("No service of this cloud is there.");
+            return Outcome::Answer(service::refusal(request, &message));
         };
         let named = |answer| service::with_request_id(service, request, answer);
-        match self.handle(now, ask, service, path, root) {
+        match self.handle(now, in_flight, service, path, root) {
             Ok(Outcome::Answer(answer)) => Outcome::Answer(named(answer)),
-            Ok(Outcome::Changed(asked, answer)) => Outcome::Changed(asked, named(answer)),
+            Ok(Outcome::Changed(request_id, answer)) => Outcome::Changed(request_id, named(answer)),
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
             Err(Halt::Wait(topics)) => Outcome::Wait(topics),
@@ -395,12 +404,12 @@ impl Cloud {
     fn handle(
         &mut self,
         now: Utime,
-        ask: &Ask,
+        in_flight: &InFlightRequest,
         service: &'static Service,
         path: &str,
         root: String,
     ) -> Result<Outcome, Halt> {
-        let request = &ask.request;
+        let request = &in_flight.request;
         let alias = if service.kind == compute::SERVICE.kind { compute::Alias::of(path) } else { None };
         let path = alias.as_ref().map_or(path, |alias| &alias.path);
         // `cinder` asks for the list of versions with the newest one that it knows.
@@ -414,12 +423,12 @@ impl Cloud {
         let has_head = !matches!(service.form, Form::Keyed | Form::Image);
         // (To them, a path that ends in a slash names a thing without an id.)
         if !has_head && path.ends_with('/') && path.trim_matches('/').contains('/') {
-            let says = "The resource could not be found.";
+            let message = "The resource could not be found.";
             if service.form == Form::Image {
-                return Err(Fault::not_found(says).into());
+                return Err(Fault::not_found(message).into());
             }
             // (Their router answers, in a form of its own.)
-            let body = serde_json::json!({"message": says, "code": "404 Not Found", "title": "Not Found"});
+            let body = serde_json::json!({"message": message, "code": "404 Not Found", "title": "Not Found"});
             return Ok(Outcome::Answer(Answer::json(404, &body)));
         }
         // Access rules see the path as it came.
@@ -429,23 +438,23 @@ impl Cloud {
         let mut ctx = Ctx {
             now,
             request,
-            is_new: ask.since == now,
+            is_new: in_flight.since == now,
             params: Params::default(),
             root,
             version,
-            here: &self.here,
+            local: &self.local,
             caller: None,
-            done: &ask.done,
+            done: &in_flight.done,
             draws: Cell::new(0),
         };
         if request.method == Method::Get && path == openapi::PATH {
-            admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?;
+            admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?;
             return Ok(Outcome::Answer(Answer::json(200, &openapi::document(service, &ctx.root, version))));
         }
         if !matches!(found, Found::Route(..))
             && let Some(fault) = service::absent(service, routed)
         {
-            admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?;
+            admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?;
             return Err(fault.into());
         }
         let (route, params) = match found {
@@ -460,8 +469,8 @@ impl Cloud {
             }
             Found::OtherMethod(methods) => {
                 let allow: Vec<&str> = methods.into_iter().map(Method::name).collect();
-                let says = Fault::new(405, "The method is not allowed for the requested URL.");
-                return Err(says.with("allow", allow.join(", ")).into());
+                let message = Fault::new(405, "The method is not allowed for the requested URL.");
+                return Err(message.with("allow", allow.join(", ")).into());
             }
             Found::Nothing => return Err(Fault::not_found("The resource could not be found.").into()),
         };
@@ -471,12 +480,12 @@ impl Cloud {
         let is_change = matches!(run, Run::Change(_) | Run::Report(..));
         if is_change
             && self.quorum.leads
-            && let Some(answer) = self.remembered(&asked(request, None))
+            && let Some(answer) = self.remembered(&request_id_of(request, None))
         {
             return Ok(Outcome::Answer(answer));
         }
         if let May::Rule(rule, target) = route.entry.may {
-            ctx.caller = Some(admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?);
+            ctx.caller = Some(admit(&ctx, &self.state, &mut self.rates, in_flight, (service, path))?);
             alias.iter().try_for_each(|alias| alias.check(ctx.caller().project()))?;
             let mut target = target(&ctx, &self.state);
             if completed.is_some() {
@@ -484,13 +493,13 @@ impl Cloud {
             }
             // (At identity a reader changes things of his own: password, tokens, credentials.)
             let is_barred = service.kind != identity::SERVICE.kind
-                && ctx.here.options.roles.bars(ctx.caller(), is_change);
+                && ctx.local.options.roles.bars(ctx.caller(), is_change);
             if is_barred || !rights::allows(service.rules, rule, ctx.caller(), &target) {
-                let says = format!(
+                let message = format!(
                     "You are not authorized to perform the requested action: {}:{rule}.",
                     service.kind
                 );
-                return Err(Fault::forbidden(says).into());
+                return Err(Fault::forbidden(message).into());
             }
         }
         request.check_query()?;
@@ -516,12 +525,12 @@ impl Cloud {
                     let trust = token.trust.as_deref().unwrap_or_default();
                     format!("{} {:?} {:?}{trust}", token.user, token.scope, token.credential)
                 };
-                let asked = asked(request, ctx.caller.as_ref().map(of).as_deref());
-                if let Some(answer) = self.remembered(&asked) {
+                let request_id = request_id_of(request, ctx.caller.as_ref().map(of).as_deref());
+                if let Some(answer) = self.remembered(&request_id) {
                     return Ok(Outcome::Answer(answer));
                 }
-                if let Some(w) = self.proposals.waiting().find(|w| w.asked == asked) {
-                    w.ask.origin = ask.origin;
+                if let Some(w) = self.proposals.waiting().find(|w| w.request_id == request_id) {
+                    w.in_flight.origin = in_flight.origin;
                     return Ok(Outcome::Waits);
                 }
                 let mut next = self.next.clone();
@@ -536,33 +545,33 @@ impl Cloud {
                 }
                 let answer = mark(conditions::check(&ctx, service, &self.next, reply?)?);
                 self.next = next;
-                Ok(Outcome::Changed(asked, answer))
+                Ok(Outcome::Changed(request_id, answer))
             }
         }
     }
 
     fn run_deferred(&mut self, now: Utime, out: &mut Out) {
         for _ in 0..self.deferred.len() {
-            let Some(ask) = self.deferred.pop() else { return };
-            if now.since(ask.since) > PATIENCE {
-                self.busy(&ask, out);
+            let Some(in_flight) = self.deferred.pop() else { return };
+            if now.since(in_flight.since) > REQUEST_TIMEOUT {
+                self.busy(&in_flight, out);
             } else {
-                self.run(now, ask, out);
+                self.run(now, in_flight, out);
             }
         }
     }
 
-    fn work_done(&mut self, now: Utime, number: u64, done: Done, out: &mut Out) {
-        let Some((work, asks)) = self.checks.done(number, done.clone()) else { return };
-        if let (Work::Check { who, password, hash }, Done::Check(right)) = (&work, &done) {
+    fn work_done(&mut self, now: Utime, number: u64, done: WorkResult, out: &mut Out) {
+        let Some((work, waiting)) = self.checks.done(number, done.clone()) else { return };
+        if let (Work::Check { who, password, hash }, WorkResult::Check(right)) = (&work, &done) {
             // (A lock-out ends although somebody goes on guessing. Invented users are not remembered.)
-            let is_somebodys = *hash != identity::nobodys(&self.here.options);
+            let is_somebodys = *hash != identity::nobodys(&self.local.options);
             if is_somebodys {
-                self.here.logins.checked(&self.here.options.passwords, now, who, password, hash, *right);
+                self.local.logins.checked(&self.local.options.passwords, now, who, password, hash, *right);
             }
         }
-        for ask in asks {
-            self.run(now, ask, out);
+        for in_flight in waiting {
+            self.run(now, in_flight, out);
         }
     }
 
@@ -576,7 +585,7 @@ impl Cloud {
         if !self.next.is_changed() {
             self.jobs.committed();
             for w in self.proposals.take_next() {
-                self.tell(w.ask.origin, w.answer, out);
+                self.respond(w.in_flight.origin, w.answer, out);
             }
             return;
         }
@@ -587,7 +596,16 @@ impl Cloud {
         self.next.stage(&self.vault, &mut batch);
         let answer = |w: &Waiting| {
             let front = self.vault.seal(ANSWER, &packed(&w.answer));
-            (w.asked, replica::Answer { kind: Told::KIND, version: 1, compat: 1, front, data: Bytes::new() })
+            (
+                w.request_id,
+                replica::Answer {
+                    kind: ForwardedResponse::KIND,
+                    version: 1,
+                    compat: 1,
+                    front,
+                    data: Bytes::new(),
+                },
+            )
         };
         let answers: Vec<_> = self.proposals.waiting_for_next().iter().map(answer).collect();
         self.answers.remember(answers, &mut batch);
@@ -604,8 +622,8 @@ impl Cloud {
             Some((proposed, state)) if proposed == *batch => self.state = state,
             _ => self.state.commit(&self.vault, batch),
         }
-        for topic in self.here.generations.replace(&old, self.state.generations(Some(batch))) {
-            self.here.plans.forget(topic);
+        for topic in self.local.generations.replace(&old, self.state.generations(Some(batch))) {
+            self.local.plans.forget(topic);
             self.waiters.wake(topic);
         }
         if batch.changes.contains_key(replica::level::KEY) {
@@ -624,7 +642,7 @@ impl Cloud {
         out.extend(events.into_iter().flatten().map(|line| Effect::Own(CloudEffect::Audit(line))));
         self.answers.commit(&p.batch);
         for w in self.proposals.committed(p) {
-            self.tell(w.ask.origin, w.answer, out);
+            self.respond(w.in_flight.origin, w.answer, out);
         }
         if !self.quorum.leads {
             self.next = self.state.clone();
@@ -632,26 +650,26 @@ impl Cloud {
         self.jobs.committed();
         self.run_deferred(now, out);
     }
-    fn wake_for_news(&mut self) {
-        self.here.hosts.take_news().into_iter().for_each(|topic| self.waiters.wake(topic));
+    fn wake_for_topics(&mut self) {
+        self.local.hosts.take_changed_topics().into_iter().for_each(|topic| self.waiters.wake(topic));
     }
     fn run_woken(&mut self, now: Utime, out: &mut Out) {
         self.is_resuming = false;
         for _ in 0..WAKES_MAX {
-            self.wake_for_news();
-            let Some(ask) = self.waiters.next_woken() else { return };
-            self.run(now, ask, out);
+            self.wake_for_topics();
+            let Some(in_flight) = self.waiters.next_woken() else { return };
+            self.run(now, in_flight, out);
         }
     }
     fn resume_later(&mut self, out: &mut Out) {
-        self.wake_for_news();
+        self.wake_for_topics();
         if self.waiters.has_woken() && !std::mem::replace(&mut self.is_resuming, true) {
             out.push(Effect::Own(CloudEffect::Resume));
         }
     }
 
     /// The leader has the work done that the committed records want.
-    fn order_jobs(&mut self, now: Utime, out: &mut Out) {
+    fn schedule_jobs(&mut self, now: Utime, out: &mut Out) {
         if !self.quorum.leads || !self.can_serve() {
             return;
         }
@@ -665,7 +683,7 @@ impl Cloud {
         }
         out.extend(self.jobs.start(now).into_iter().map(job));
     }
-    fn job_done(&mut self, now: Utime, number: u64, outcome: &jobs::Outcome) {
+    fn job_done(&mut self, now: Utime, number: u64, outcome: &jobs::JobOutcome) {
         if let Some(job) = self.jobs.done(now, number, outcome) {
             // (Each knows its own orders.)
             service::SERVICES.iter().for_each(|s| (s.finished)(&mut self.next, now, &job, outcome));
@@ -685,8 +703,8 @@ impl Cloud {
     fn begin_anew(&mut self, out: &mut Out) {
         self.discard_next(out);
         for w in self.proposals.give_up() {
-            if matches!(w.ask.origin, Origin::Here(_)) {
-                self.park(w.ask, out);
+            if matches!(w.in_flight.origin, RequestOrigin::Local(_)) {
+                self.park(w.in_flight, out);
             }
         }
     }
@@ -697,7 +715,7 @@ impl Cloud {
             Unproposed::TooLarge { .. } => {
                 self.discard_next(out);
                 for w in self.proposals.give_up() {
-                    self.refuse(&w.ask, &Fault::new(413, "The change is too large."), out);
+                    self.refuse(&w.in_flight, &Fault::new(413, "The change is too large."), out);
                 }
             }
         }
@@ -705,19 +723,23 @@ impl Cloud {
 
     /// The leader may never have got what it was handed.
     fn leader_lost(&mut self, out: &mut Out) {
-        for ask in std::mem::take(&mut self.handed).into_values() {
-            if self.may_be_overtaken(&ask) { self.busy(&ask, out) } else { self.park(ask, out) }
+        for in_flight in std::mem::take(&mut self.forwarded).into_values() {
+            if self.may_be_overtaken(&in_flight) {
+                self.busy(&in_flight, out)
+            } else {
+                self.park(in_flight, out)
+            }
         }
     }
 
     fn quorum_changed(&mut self, info: QuorumInfo, out: &mut Out) {
         let before = std::mem::replace(&mut self.quorum, info);
-        self.here.members.in_quorum.clone_from(&self.quorum.quorum);
+        self.local.members.in_quorum.clone_from(&self.quorum.quorum);
         if before.leads != self.quorum.leads {
-            self.here.announced.forget_agents();
+            self.local.announced.forget_agents();
             // Some wait at the leader only.
             self.waiters.wake_all();
-            self.here.hosts.restart_timeouts();
+            self.local.hosts.restart_timeouts();
             self.begin_anew(out);
         }
         if (before.leader, before.election_epoch) != (self.quorum.leader.clone(), self.quorum.election_epoch)
@@ -728,8 +750,8 @@ impl Cloud {
 
     /// The program and, at the leader, the log follow the members' records.
     fn follow_members(&mut self, out: &mut Out) {
-        if let Some(secrets) = members::secret::newer(&self.state.members, &self.here.secrets) {
-            (self.vault, self.here.secrets) = (Vault::new(secrets), secrets.clone());
+        if let Some(secrets) = members::secret::newer(&self.state.members, &self.local.secrets) {
+            (self.vault, self.local.secrets) = (Vault::new(secrets), secrets.clone());
         }
         let membership = Membership::of(&self.state.members);
         if membership != self.membership {
@@ -737,42 +759,43 @@ impl Cloud {
             out.push(Effect::Own(CloudEffect::Membership(membership)));
         }
         if self.quorum.leads {
-            let leaving = members::reconcile(&self.here.members, &self.state.members, &mut self.next.members);
+            let leaving =
+                members::reconcile(&self.local.members, &self.state.members, &mut self.next.members);
             out.extend(leaving.into_iter().map(Effect::Expel));
-            members::secret::advance(&self.here.members, &self.state.members, &mut self.next);
+            members::secret::advance(&self.local.members, &self.state.members, &mut self.next);
         }
     }
 
-    fn tick(&mut self, now: Utime, dice: [u8; 32], out: &mut Out) {
+    fn tick(&mut self, now: Utime, random: [u8; 32], out: &mut Out) {
         if self.quorum.leads && self.can_serve() {
-            identity::keep_house(&mut self.next.identity, &self.here.options, now, dice);
-            members::secret::keep_house(&mut self.next, now);
-            compute::follow_cloud_conf(&mut self.next, self.here.options.cpu.as_ref());
-            compute::keep_house(&mut self.next, &self.here.hosts, self.here.options.host_failure, now);
+            identity::housekeeping(&mut self.next.identity, &self.local.options, now, random);
+            members::secret::housekeeping(&mut self.next, now);
+            compute::follow_cloud_conf(&mut self.next, self.local.options.cpu.as_ref());
+            compute::housekeeping(&mut self.next, &self.local.hosts, self.local.options.host_failure, now);
         }
         self.changes.is_all = true;
-        self.here.members.expire_uploads(now);
+        self.local.members.expire_uploads(now);
         self.rates.expire(now);
-        self.handed.retain(|_, ask| now.since(ask.since) <= 2 * PATIENCE);
+        self.forwarded.retain(|_, in_flight| now.since(in_flight.since) <= 2 * REQUEST_TIMEOUT);
         self.run_deferred(now, out);
         // The sender of a question that is overdue gets an error, not 304.
-        self.wake_for_news();
-        for ask in self.waiters.expire(|ask| has_waited(ask, now)) {
-            if ask.is_pending {
-                self.run(now, ask, out);
+        self.wake_for_topics();
+        for in_flight in self.waiters.expire(|in_flight| has_waited(in_flight, now)) {
+            if in_flight.is_pending {
+                self.run(now, in_flight, out);
             } else {
-                self.tell(ask.origin, Answer::empty(304), out);
+                self.respond(in_flight.origin, Answer::empty(304), out);
             }
         }
     }
 }
 
 /// True when a request has waited long enough for news.
-fn has_waited(ask: &Ask, now: Utime) -> bool {
-    now.since(ask.since) > PATIENCE / 2
+fn has_waited(in_flight: &InFlightRequest, now: Utime) -> bool {
+    now.since(in_flight.since) > REQUEST_TIMEOUT / 2
 }
 
-fn job(turn: Turn) -> Effect<Edge, CloudEffect> {
+fn job(turn: JobTransition) -> Effect<Edge, CloudEffect> {
     Effect::Own(CloudEffect::Job(turn))
 }
 
@@ -802,38 +825,40 @@ impl Machine for Cloud {
         };
         match event {
             Event::Own(CloudEvent::Request(number, request)) => {
-                let ask = Ask::new(Origin::Here(number), request, now);
-                self.run(now, ask, &mut out);
+                let in_flight = InFlightRequest::new(RequestOrigin::Local(number), request, now);
+                self.run(now, in_flight, &mut out);
             }
             Event::Own(CloudEvent::Done(number, done)) => self.work_done(now, number, done, &mut out),
             Event::Own(CloudEvent::JobDone(number, outcome)) => self.job_done(now, number, &outcome),
             Event::Own(CloudEvent::Ceph(ceph)) => {
-                if self.here.ceph.as_ref() != Some(&ceph) {
+                if self.local.ceph.as_ref() != Some(&ceph) {
                     self.waiters.wake_all();
                 }
-                self.here.ceph = Some(ceph);
+                self.local.ceph = Some(ceph);
             }
             Event::Own(CloudEvent::Backend(name, health)) => {
-                self.here.backends.insert(name, health);
-                self.here.backends.retain(|name, _| self.state.storage().backends.contains_key(name));
+                self.local.backends.insert(name, health);
+                self.local.backends.retain(|name, _| self.state.storage().backends.contains_key(name));
             }
             Event::Own(CloudEvent::Resume) => self.run_woken(now, &mut out),
-            Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
+            Event::Own(CloudEvent::Tick(random)) => self.tick(now, random, &mut out),
             Event::Own(CloudEvent::CutOff) => {
-                while let Some(ask) = self.deferred.pop() {
-                    self.busy(&ask, &mut out);
+                while let Some(in_flight) = self.deferred.pop() {
+                    self.busy(&in_flight, &mut out);
                 }
             }
-            Event::Message(session, msg) => match msg.decode::<Asked>() {
-                Ok(Asked(request)) => {
-                    let origin = Origin::Member(session, msg.header.tid);
-                    self.run(now, Ask::new(origin, request, now), &mut out);
+            Event::Message(session, msg) => match msg.decode::<ForwardedRequest>() {
+                Ok(ForwardedRequest(request)) => {
+                    let origin = RequestOrigin::Member(session, msg.header.tid);
+                    self.run(now, InFlightRequest::new(origin, request, now), &mut out);
                 }
                 Err(_) => out.push(Effect::Close(session)),
             },
             Event::Routed(_, msg) => {
-                if let (Some(ask), Ok(Told(answer))) = (self.handed.remove(&msg.header.tid), msg.decode()) {
-                    self.tell(ask.origin, answer, &mut out);
+                if let (Some(in_flight), Ok(ForwardedResponse(answer))) =
+                    (self.forwarded.remove(&msg.header.tid), msg.decode())
+                {
+                    self.respond(in_flight.origin, answer, &mut out);
                 }
             }
             Event::Committed(p) => self.committed(now, &p, &mut out),
@@ -855,7 +880,7 @@ impl Machine for Cloud {
                 self.leader_lost(&mut out);
                 self.run_deferred(now, &mut out);
             }
-            Event::JoinAsked { name, node, .. } => {
+            Event::JoinRequested { name, node, .. } => {
                 if self.quorum.leads
                     && members::admit(&self.state.members, &mut self.next.members, &name, node)
                 {
@@ -868,9 +893,9 @@ impl Machine for Cloud {
                     self.leader_lost(&mut out);
                     self.run_deferred(now, &mut out);
                 }
-                self.here.members.levels.insert(name, reads);
+                self.local.members.levels.insert(name, reads);
             }
-            Event::Members(names) => self.here.members.in_log = names,
+            Event::Members(names) => self.local.members.in_log = names,
             // The leader leads no more. To ask it again at once would multiply its refusals.
             Event::Closed(GATE) => self.leader_lost(&mut out),
             Event::Opened(session, Edge) => drop(self.sessions.insert(session)),
@@ -881,7 +906,7 @@ impl Machine for Cloud {
             self.follow_members(&mut out);
         }
         self.flush(&mut out);
-        self.order_jobs(now, &mut out);
+        self.schedule_jobs(now, &mut out);
         self.resume_later(&mut out);
         out
     }

@@ -73,6 +73,6 @@ fn login(request: &Request) -> String {
 /// Nova and Cinder name a request in an older header, too. A remembered answer keeps its first request's id.
 pub fn with_request_id(service: &Service, request: &Request, answer: Answer) -> Answer {
     const HEADER: &str = "x-compute-request-id";
-    let is_wanted = service.form == Form::Keyed && answer.header(HEADER).is_none();
-    if is_wanted { answer.with(HEADER, request.id.clone()) } else { answer }
+    let is_needed = service.form == Form::Keyed && answer.header(HEADER).is_none();
+    if is_needed { answer.with(HEADER, request.id.clone()) } else { answer }
 }

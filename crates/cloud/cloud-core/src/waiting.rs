@@ -1,6 +1,6 @@
-//! [`Ask`]: a request in the machine's hands. [`Checks`]: those that wait for work on a password.
+//! [`InFlightRequest`]: a request in the machine's hands. [`Checks`]: those that wait for work on a password.
 
-use cloud_state::{Done, Work};
+use cloud_state::{Work, WorkResult};
 use http_core::Request;
 use replica::{SessionId, Waits};
 use std::cell::Cell;
@@ -9,35 +9,42 @@ use types::Utime;
 
 /// The receiver of the answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
+pub enum RequestOrigin {
     /// A client of this member, by the number that its server gave the request.
-    Here(u64),
+    Local(u64),
     /// Another member's client: the session that stands for that member, and the message's number.
     Member(SessionId, u64),
 }
 
 /// See the module's documentation.
 #[derive(Clone, Debug)]
-pub struct Ask {
-    pub origin: Origin,
+pub struct InFlightRequest {
+    pub origin: RequestOrigin,
     pub request: Request,
     /// Since when it is here.
     pub since: Utime,
     /// Work that was done for it.
-    pub done: Vec<(Work, Done)>,
+    pub done: Vec<(Work, WorkResult)>,
     /// It has made a change, and waits for a job.
     pub is_pending: bool,
     /// It has passed its user's rate limit, and does not count again.
     pub is_admitted: Cell<bool>,
 }
 
-impl Ask {
-    pub fn new(origin: Origin, request: Request, since: Utime) -> Ask {
-        Ask { origin, request, since, done: Vec::new(), is_pending: false, is_admitted: Cell::new(false) }
+impl InFlightRequest {
+    pub fn new(origin: RequestOrigin, request: Request, since: Utime) -> InFlightRequest {
+        InFlightRequest {
+            origin,
+            request,
+            since,
+            done: Vec::new(),
+            is_pending: false,
+            is_admitted: Cell::new(false),
+        }
     }
 }
 
-impl Waits for Ask {
+impl Waits for InFlightRequest {
     fn request_bytes(&self) -> Option<usize> {
         Some(self.request.len_bytes())
     }
@@ -68,24 +75,28 @@ fn owner(work: &Work) -> Option<String> {
 #[derive(Debug, Default)]
 pub struct Checks {
     next: u64,
-    working: BTreeMap<u64, (Ask, Work)>,
-    behind: BTreeMap<String, Vec<Ask>>,
+    working: BTreeMap<u64, (InFlightRequest, Work)>,
+    behind: BTreeMap<String, Vec<InFlightRequest>>,
     count: usize,
 }
 
 impl Checks {
     /// Takes a request that needs this work. Gives the work's number, if it has to begin now; gives the
     /// request back, when too many wait.
-    pub fn add(&mut self, ask: Ask, work: &Work) -> Result<Option<u64>, Box<Ask>> {
+    pub fn add(
+        &mut self,
+        in_flight: InFlightRequest,
+        work: &Work,
+    ) -> Result<Option<u64>, Box<InFlightRequest>> {
         if self.count >= ALL_MAX {
-            return Err(Box::new(ask));
+            return Err(Box::new(in_flight));
         }
         if let Some(who) = owner(work) {
             if let Some(others) = self.behind.get_mut(&who) {
                 if others.len() >= OF_ONE_MAX {
-                    return Err(Box::new(ask));
+                    return Err(Box::new(in_flight));
                 }
-                others.push(ask);
+                others.push(in_flight);
                 self.count += 1;
                 return Ok(None);
             }
@@ -93,15 +104,15 @@ impl Checks {
         }
         self.next += 1;
         self.count += 1;
-        self.working.insert(self.next, (ask, work.clone()));
+        self.working.insert(self.next, (in_flight, work.clone()));
         Ok(Some(self.next))
     }
 
     /// The work with this number is done: what it was, and all that can go on, its own request first.
-    pub fn done(&mut self, number: u64, done: Done) -> Option<(Work, Vec<Ask>)> {
-        let (mut ask, work) = self.working.remove(&number)?;
-        ask.done.push((work.clone(), done));
-        let mut all = vec![ask];
+    pub fn done(&mut self, number: u64, done: WorkResult) -> Option<(Work, Vec<InFlightRequest>)> {
+        let (mut in_flight, work) = self.working.remove(&number)?;
+        in_flight.done.push((work.clone(), done));
+        let mut all = vec![in_flight];
         if let Some(who) = owner(&work) {
             all.append(&mut self.behind.remove(&who).unwrap_or_default());
         }
@@ -117,9 +128,9 @@ mod tests {
     use cloud_state::identity::Question;
     use http_core::Method;
 
-    fn ask(n: u64) -> Ask {
+    fn new_request(n: u64) -> InFlightRequest {
         let request = Request::new(Method::Post, "/");
-        Ask::new(Origin::Here(n), request, Utime::ZERO)
+        InFlightRequest::new(RequestOrigin::Local(n), request, Utime::ZERO)
     }
     fn check(who: &str) -> Work {
         Work::Check { who: who.into(), password: Password::new("p"), hash: "h".into() }
@@ -128,19 +139,19 @@ mod tests {
     #[test]
     fn one_password_of_a_user_is_compared_at_a_time() {
         let mut c = Checks::default();
-        assert_eq!(c.add(ask(1), &check("a")).unwrap(), Some(1));
-        assert_eq!(c.add(ask(2), &check("b")).unwrap(), Some(2));
+        assert_eq!(c.add(new_request(1), &check("a")).unwrap(), Some(1));
+        assert_eq!(c.add(new_request(2), &check("b")).unwrap(), Some(2));
         for n in 0..OF_ONE_MAX as u64 {
-            assert_eq!(c.add(ask(10 + n), &check("a")).unwrap(), None);
+            assert_eq!(c.add(new_request(10 + n), &check("a")).unwrap(), None);
         }
-        assert!(c.add(ask(99), &check("a")).is_err(), "a flood for one user ends");
-        assert!(c.add(ask(3), &check("c")).is_ok(), "and hinders nobody else");
-        let (_, all) = c.done(1, Done::Check(true)).unwrap();
+        assert!(c.add(new_request(99), &check("a")).is_err(), "a flood for one user ends");
+        assert!(c.add(new_request(3), &check("c")).is_ok(), "and hinders nobody else");
+        let (_, all) = c.done(1, WorkResult::Check(true)).unwrap();
         assert_eq!((all.len(), all[0].done.len(), all[1].done.len()), (OF_ONE_MAX + 1, 1, 0));
-        assert!(c.done(1, Done::Check(true)).is_none());
+        assert!(c.done(1, WorkResult::Check(true)).is_none());
         assert_eq!((c.count, c.behind.len()), (2, 2));
-        c.done(2, Done::Check(false)).unwrap();
-        c.done(35, Done::Check(false));
+        c.done(2, WorkResult::Check(false)).unwrap();
+        c.done(35, WorkResult::Check(false));
         assert!(c.count <= 1);
     }
 
@@ -156,11 +167,11 @@ mod tests {
 
         let mut checks = Checks::default();
         for n in 0..=OF_ONE_MAX as u64 {
-            checks.add(ask(n), &introspect(n)).unwrap();
+            checks.add(new_request(n), &introspect(n)).unwrap();
         }
-        assert!(checks.add(ask(97), &introspect(97)).is_err(), "different tokens share one queue");
+        assert!(checks.add(new_request(97), &introspect(97)).is_err(), "different tokens share one queue");
 
-        assert!(matches!(checks.add(ask(98), &work(Question::Discover)), Ok(Some(_))));
-        assert!(matches!(checks.add(ask(99), &work(redeem)), Ok(Some(_))));
+        assert!(matches!(checks.add(new_request(98), &work(Question::Discover)), Ok(Some(_))));
+        assert!(matches!(checks.add(new_request(99), &work(redeem)), Ok(Some(_))));
     }
 }

@@ -8,11 +8,11 @@ use replica::Identity;
 /// A request that changes something. The leader checks its token again: it takes no member's word for who
 /// asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asked(pub Request);
+pub struct ForwardedRequest(pub Request);
 
 /// Its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told(pub Answer);
+pub struct ForwardedResponse(pub Answer);
 
 /// The one client that a member forwards for: its own HTTP server. Each request proves itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,30 +35,30 @@ impl Decode for Edge {
     }
 }
 
-impl Encode for Asked {
+impl Encode for ForwardedRequest {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.0);
     }
 }
-impl Decode for Asked {
+impl Decode for ForwardedRequest {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        Ok(Asked(d.get()?))
+        Ok(ForwardedRequest(d.get()?))
     }
 }
-impl Encode for Told {
+impl Encode for ForwardedResponse {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.0);
     }
 }
-impl Decode for Told {
+impl Decode for ForwardedResponse {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        Ok(Told(d.get()?))
+        Ok(ForwardedResponse(d.get()?))
     }
 }
 
 replica::member_messages! {
-    Asked = 0x41a0, "cloud_asked";
-    Told = 0x41a1, "cloud_told";
+    ForwardedRequest = 0x41a0, "cloud_asked";
+    ForwardedResponse = 0x41a1, "cloud_told";
 }
 
 /// An answer as it is remembered.

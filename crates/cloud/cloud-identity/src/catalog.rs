@@ -111,11 +111,11 @@ pub fn create_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         find_region(&state.identity, p)?;
     }
     if state.identity.regions.get(&id).is_some() {
-        let says = format!("Conflict occurred attempting to store region - Duplicate ID, {id}..");
-        return Err(Fault::conflict(says).into());
+        let message = format!("Conflict occurred attempting to store region - Duplicate ID, {id}..");
+        return Err(Fault::conflict(message).into());
     }
     let description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
-    let region = Region { id, description, parent, extra: f.others(REGION) };
+    let region = Region { id, description, parent, extra: f.unknown_fields(REGION) };
     let answer = shown_region(ctx, 201, &region);
     state.identity.regions.put(region);
     Ok(answer)
@@ -138,7 +138,7 @@ pub fn update_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         region.parent = Some(p.to_owned());
     }
-    region.extra.extend(f.others(REGION));
+    region.extra.extend(f.unknown_fields(REGION));
     let answer = shown_region(ctx, 200, &region);
     state.identity.regions.put(region);
     Ok(answer)
@@ -151,10 +151,10 @@ pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let below: Vec<String> =
         all.regions.iter().filter(|r| r.parent.as_deref() == Some(id)).map(|r| r.id.clone()).collect();
     if !below.is_empty() || all.endpoints.iter().any(|e| e.region.as_deref() == Some(id)) {
-        let says = format!(
+        let message = format!(
             "Unable to delete region {id} because it or its child regions have associated endpoints."
         );
-        return Err(Fault::forbidden(says).into());
+        return Err(Fault::forbidden(message).into());
     }
     crate::limits::remove_registered(all, RegisteredLimitsBy::Region(id));
     all.regions.remove(id);
@@ -193,7 +193,7 @@ pub fn create_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         id: ctx.new_id(),
         kind: f.need_text("type", 1..=255)?.to_owned(),
         enabled: f.flag("enabled")?.unwrap_or(true),
-        extra: f.others(&["id", "type", "enabled"]),
+        extra: f.unknown_fields(&["id", "type", "enabled"]),
     };
     let answer = shown_service(ctx, 201, &service);
     state.identity.services.put(service);
@@ -209,7 +209,7 @@ pub fn update_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         service.kind = kind.to_owned();
     }
     service.enabled = f.flag("enabled")?.unwrap_or(service.enabled);
-    service.extra.extend(f.others(&["id", "type", "enabled"]));
+    service.extra.extend(f.unknown_fields(&["id", "type", "enabled"]));
     let answer = shown_service(ctx, 200, &service);
     state.identity.services.put(service);
     Ok(answer)
@@ -252,8 +252,8 @@ const ENDPOINT: &[&str] = &["id", "interface", "region_id", "region", "service_i
 fn set_endpoint(state: &mut State, e: &mut Endpoint, f: Fields<'_>) -> Result<(), Fault> {
     if let Some(i) = f.text("interface", 1..=8)? {
         if !INTERFACES.contains(&i) {
-            let says = format!("Invalid input for field 'interface': '{i}' is not one of {INTERFACES:?}");
-            return Err(Fault::bad_request(says));
+            let message = format!("Invalid input for field 'interface': '{i}' is not one of {INTERFACES:?}");
+            return Err(Fault::bad_request(message));
         }
         i.clone_into(&mut e.interface);
     }
@@ -282,7 +282,7 @@ fn set_endpoint(state: &mut State, e: &mut Endpoint, f: Fields<'_>) -> Result<()
         u.clone_into(&mut e.url);
     }
     e.enabled = f.flag("enabled")?.unwrap_or(e.enabled);
-    e.extra.extend(f.others(ENDPOINT));
+    e.extra.extend(f.unknown_fields(ENDPOINT));
     Ok(())
 }
 

@@ -121,7 +121,7 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
     let mut ids = Vec::new();
     for r in list {
         let r = r.as_object().map(Fields).ok_or_else(|| invalid_rule("a rule is an object"))?;
-        if let Some(name) = r.others(&["id", "service", "path", "method"]).keys().next() {
+        if let Some(name) = r.unknown_fields(&["id", "service", "path", "method"]).keys().next() {
             return Err(invalid_rule(format!("a rule has no field '{name:.50}'")));
         }
         if let Some(id) = r.text("id", 0..=64)? {
@@ -180,10 +180,10 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     let id = ctx.new_id();
     if all.credentials.by(CredentialsBy::Name(&caller.token.user, &name)).next().is_some() {
-        let says = format!(
+        let message = format!(
             "Conflict occurred attempting to store application_credential - Duplicate entry found with name {name}."
         );
-        return Err(Fault::conflict(says).into());
+        return Err(Fault::conflict(message).into());
     }
     let roles = roles(all, caller, f)?;
     let access_rules = access_rules(ctx, all, f)?;

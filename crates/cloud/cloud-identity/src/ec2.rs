@@ -125,7 +125,7 @@ pub fn check_signature(
             scope: Scope::Project(credential.project.clone()?),
             methods: vec!["ec2credential".into()],
             issued: micros(ctx.now),
-            expires: micros(ctx.now) + ctx.here.options.expiration * 1_000_000,
+            expires: micros(ctx.now) + ctx.local.options.expiration * 1_000_000,
             audit: vec![URL_SAFE_NO_PAD.encode(&ctx.random()[..16])],
             credential: None,
             trust: None,

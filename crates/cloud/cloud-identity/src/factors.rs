@@ -21,7 +21,7 @@ const METHODS_MAX: usize = 16;
 const METHOD_BYTES_MAX: usize = 64;
 const STEP_SECONDS: u32 = 30;
 const RECEIPT_HEADER: &str = "openstack-auth-receipt";
-const RECEIPT_LIFE_US: u64 = 300_000_000;
+const RECEIPT_LIFETIME_US: u64 = 300_000_000;
 
 /// The key in a credential's blob, as people copy it: in any case, with blanks or padding.
 pub fn totp_key(blob: &str) -> Result<Vec<u8>, Fault> {
@@ -57,7 +57,7 @@ pub fn credentials<'s>(state: &'s State, user: &str) -> impl Iterator<Item = &'s
 /// Refuses a passcode that none of the user's credentials gives now.
 pub fn check_passcode(ctx: &Ctx<'_>, state: &State, user: &User, given: &str) -> Result<(), Fault> {
     let mut keys = credentials(state, &user.id).filter_map(|credential| totp_key(&credential.blob).ok());
-    match ctx.here.logins.try_passcode(ctx.now, &user.id, keys.any(|key| fits(ctx, &key, given))) {
+    match ctx.local.logins.try_passcode(ctx.now, &user.id, keys.any(|key| fits(ctx, &key, given))) {
         Some(true) => Ok(()),
         Some(false) => Err(Fault::unauthorized()),
         None => Err(Fault::new(401, "Too many passcodes were wrong. Try again in five minutes.")),
@@ -91,7 +91,7 @@ pub fn receipt(ctx: &Ctx<'_>, state: &State, user: &User, methods: &[String]) ->
     let signature = all.keys.iter().next().map(|key| signature(key, &content)).unwrap_or_default();
     let body = json!({
         "receipt": {
-            "methods": methods, "issued_at": zulu(time(issued)), "expires_at": zulu(time(issued + RECEIPT_LIFE_US)),
+            "methods": methods, "issued_at": zulu(time(issued)), "expires_at": zulu(time(issued + RECEIPT_LIFETIME_US)),
             "user": {"id": user.id, "name": user.name, "domain": domain_json(all, &user.domain)},
         },
         "required_auth_methods": user.login_rules(),
@@ -112,7 +112,7 @@ pub fn received(ctx: &Ctx<'_>, state: &State) -> Result<Option<(String, Vec<Stri
         let (user, methods, issued): (String, Vec<String>, u64) =
             serde_json::from_slice(&URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
         let holds = issued >= state.identity.active_user(&user)?.tokens_from;
-        (holds && micros(ctx.now) < issued + RECEIPT_LIFE_US).then_some((user, methods))
+        (holds && micros(ctx.now) < issued + RECEIPT_LIFETIME_US).then_some((user, methods))
     };
     ctx.request.header(RECEIPT_HEADER).map(|text| open(text).ok_or_else(Fault::unauthorized)).transpose()
 }
@@ -124,8 +124,8 @@ mod tests {
     #[test]
     fn passcodes_are_those_of_rfc_6238() {
         let key = totp_key("gezd gnbv gy3t qojq gezd gnbv gy3t qojq\n").unwrap();
-        for (seconds, wanted) in [(59, "287082"), (1_111_111_109, "081804"), (20_000_000_000, "353130")] {
-            assert_eq!(passcode(&key, seconds / 30), wanted);
+        for (seconds, expected) in [(59, "287082"), (1_111_111_109, "081804"), (20_000_000_000, "353130")] {
+            assert_eq!(passcode(&key, seconds / 30), expected);
         }
         assert!(totp_key("GEZDGNBV").is_err() && totp_key("0189018901890189").is_err());
     }

@@ -173,12 +173,12 @@ fn in_no_group(claim: &str, names: &[&str]) -> Fault {
     Fault::new(401, message)
 }
 
-fn set_groups(all: &mut Tables, user: &str, wanted: &BTreeSet<String>) {
+fn set_groups(all: &mut Tables, user: &str, desired: &BTreeSet<String>) {
     let had: BTreeSet<String> = all.members.starting(&format!("{user}/")).map(|m| m.group.clone()).collect();
-    for group in had.difference(wanted) {
+    for group in had.difference(desired) {
         all.members.remove(&format!("{user}/{group}"));
     }
-    for group in wanted.difference(&had) {
+    for group in desired.difference(&had) {
         all.members.put(Membership { user: user.to_owned(), group: group.clone() });
     }
 }
@@ -204,15 +204,15 @@ pub fn follow(provider: &Provider, all: &mut Tables, answer: &Value) -> Result<S
     if let Some(claim) = &provider.groups_claim {
         let names = claims.groups(claim)?;
         // Keystone keeps a provider's users in a domain of their own, and their groups mostly elsewhere.
-        let mut wanted = BTreeSet::new();
+        let mut desired = BTreeSet::new();
         for domain in [&domain, &user.domain] {
             let groups = names.iter().flat_map(|name| all.groups.by(GroupsBy::Name(domain, name)));
-            wanted.extend(groups.map(|group| group.id.clone()));
+            desired.extend(groups.map(|group| group.id.clone()));
         }
-        if wanted.is_empty() && is_new {
+        if desired.is_empty() && is_new {
             return Err(in_no_group(claim, &names));
         }
-        set_groups(all, &user.id, &wanted);
+        set_groups(all, &user.id, &desired);
     }
 
     let id = user.id.clone();

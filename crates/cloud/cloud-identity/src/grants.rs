@@ -4,14 +4,14 @@ use crate::lists::collection;
 use crate::projects::{find as find_project, find_domain};
 use crate::tokens::domain_json;
 use crate::{roles, users};
-use cloud_state::identity::{Actor, Assignment, MembersBy, Place, Tables};
+use cloud_state::identity::{Actor, Assignment, AssignmentTarget, MembersBy, Tables};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
 use serde_json::{Value, json};
 
 /// The actor, place and kind of grant that the path names. All of it must be there.
-fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, Place, bool), Fault> {
+fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, AssignmentTarget, bool), Fault> {
     let actor = match (ctx.param("user_id"), ctx.param("group_id")) {
         ("", id) if all.groups.get(id).is_none() => {
             return Err(Fault::not_found(format!("Could not find group: {id}.")));
@@ -19,25 +19,25 @@ fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, Place, bool), Fault> {
         ("", id) => Actor::Group(id.to_owned()),
         (id, _) => Actor::User(users::find(all, id)?.id.clone()),
     };
-    let place = match (ctx.param("project_id"), ctx.param("domain_id")) {
-        ("", "") => Place::System,
-        ("", id) => Place::Domain(find_domain(all, id)?.id.clone()),
-        (id, _) => Place::Project(find_project(all, id)?.id.clone()),
+    let target = match (ctx.param("project_id"), ctx.param("domain_id")) {
+        ("", "") => AssignmentTarget::System,
+        ("", id) => AssignmentTarget::Domain(find_domain(all, id)?.id.clone()),
+        (id, _) => AssignmentTarget::Project(find_project(all, id)?.id.clone()),
     };
-    Ok((actor, place, ctx.request.path.contains("/OS-INHERIT/")))
+    Ok((actor, target, ctx.request.path.contains("/OS-INHERIT/")))
 }
 fn assignment(ctx: &Ctx<'_>, all: &Tables) -> Result<Assignment, Fault> {
-    let (actor, place, inherited) = named(ctx, all)?;
+    let (actor, target, inherited) = named(ctx, all)?;
     let role = roles::find(all, ctx.param("role_id"))?;
-    Ok(Assignment { actor, place, role: role.id.clone(), inherited })
+    Ok(Assignment { actor, target, role: role.id.clone(), inherited })
 }
 
 /// `GET .../roles`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
-    let (actor, place, inherited) = named(ctx, all)?;
+    let (actor, target, inherited) = named(ctx, all)?;
     let prefix = actor.prefix();
-    let there = all.assignments.starting(&prefix).filter(|a| a.place == place && a.inherited == inherited);
+    let there = all.assignments.starting(&prefix).filter(|a| a.target == target && a.inherited == inherited);
     let there = there.filter_map(|a| all.roles.get(&a.role));
     let there = there.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
     collection(ctx, "roles", &["name"], there)
@@ -72,7 +72,7 @@ struct Line<'s> {
     from: &'s Assignment,
     /// The user that has the role in effect.
     user: Option<String>,
-    place: Place,
+    target: AssignmentTarget,
     role: String,
 }
 
@@ -84,23 +84,23 @@ fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Li
         Actor::Group(g) => all.members.by(MembersBy::Group(g)).map(|m| m.user.clone()).collect(),
     };
     users.retain(|u| user.is_none_or(|wanted| wanted == u));
-    let places = if a.inherited && !users.is_empty() {
-        let places = all.projects.iter().map(|p| Place::Project(p.id.clone()));
-        places.filter(|p| all.counts(a, p)).collect()
+    let targets = if a.inherited && !users.is_empty() {
+        let targets = all.projects.iter().map(|p| AssignmentTarget::Project(p.id.clone()));
+        targets.filter(|p| all.counts(a, p)).collect()
     } else {
-        vec![a.place.clone()]
+        vec![a.target.clone()]
     };
     let mut lines = Vec::new();
     for user in &users {
-        for place in &places {
+        for target in &targets {
             if lines.len() > LINES_MAX {
                 return lines;
             }
             // A role of a domain counts only by the roles that it implies.
             let is_global = |role: &String| all.roles.get(role).is_some_and(|role| role.domain.is_none());
             for role in all.with_implied([a.role.clone()].into()).into_iter().filter(is_global) {
-                let (user, place) = (Some(user.clone()), place.clone());
-                lines.push(Line { from: a, user, place, role });
+                let (user, target) = (Some(user.clone()), target.clone());
+                lines.push(Line { from: a, user, target, role });
             }
         }
     }
@@ -118,10 +118,10 @@ fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value
         let p = all.projects.get(id);
         named(id, p.map(|p| &p.name), p.and_then(|p| p.domain.as_deref()))
     };
-    let mut scope = match &line.place {
-        Place::Project(id) => json!({"project": project(id)}),
-        Place::Domain(id) => json!({"domain": project(id)}),
-        Place::System => json!({"system": {"all": true}}),
+    let mut scope = match &line.target {
+        AssignmentTarget::Project(id) => json!({"project": project(id)}),
+        AssignmentTarget::Domain(id) => json!({"domain": project(id)}),
+        AssignmentTarget::System => json!({"system": {"all": true}}),
     };
     if a.inherited {
         scope["OS-INHERIT:inherited_to"] = "projects".into();
@@ -131,12 +131,12 @@ fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value
         Actor::Group(id) => ("groups", id),
     };
     let (extension, end) = if a.inherited { ("/OS-INHERIT", "/inherited_to_projects") } else { ("", "") };
-    let place = match &a.place {
-        Place::Project(id) => format!("projects/{id}"),
-        Place::Domain(id) => format!("domains/{id}"),
-        Place::System => "system".to_owned(),
+    let target = match &a.target {
+        AssignmentTarget::Project(id) => format!("projects/{id}"),
+        AssignmentTarget::Domain(id) => format!("domains/{id}"),
+        AssignmentTarget::System => "system".to_owned(),
     };
-    let path = format!("{extension}/{place}/{whose}/{actor}/roles/{}{end}", a.role);
+    let path = format!("{extension}/{target}/{whose}/{actor}/roles/{}{end}", a.role);
     let mut out = json!({"links": {"assignment": format!("{}/v3{path}", ctx.root)}, "scope": scope});
     match (&line.user, &a.actor) {
         (Some(id), _) | (None, Actor::User(id)) => {
@@ -162,12 +162,12 @@ fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value
 /// `GET /v3/role_assignments`.
 pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
-    let asked = |key: &str| ctx.request.query(key).filter(|v| !v.is_empty());
+    let param = |key: &str| ctx.request.query(key).filter(|v| !v.is_empty());
     let is_effective = ctx.request.flag("effective") == Some(true);
     let names = ctx.request.flag("include_names") == Some(true);
-    let (user, group, role) = (asked("user.id"), asked("group.id"), asked("role.id"));
-    let (project, domain) = (asked("scope.project.id"), asked("scope.domain.id"));
-    let system = asked("scope.system").is_some();
+    let (user, group, role) = (param("user.id"), param("group.id"), param("role.id"));
+    let (project, domain) = (param("scope.project.id"), param("scope.domain.id"));
+    let system = param("scope.system").is_some();
     let inherited = ctx.request.query("scope.OS-INHERIT:inherited_to").map(|to| to == "projects");
     let with_subtree = ctx.request.flag("include_subtree") == Some(true);
     let scopes = [project.is_some(), domain.is_some(), system].into_iter().filter(|is| *is).count();
@@ -176,8 +176,8 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
         (user.is_some() && group.is_some(), "Specify a user or group, not both."),
         (with_subtree && project.is_none(), "scope.project.id must be specified if include_subtree is."),
     ];
-    if let Some((_, says)) = contradictions.into_iter().find(|(is, _)| *is) {
-        return Err(Fault::bad_request(says).into());
+    if let Some((_, message)) = contradictions.into_iter().find(|(is, _)| *is) {
+        return Err(Fault::bad_request(message).into());
     }
     if is_effective && group.is_some() {
         return Err(Fault::bad_request(
@@ -189,20 +189,22 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
     for a in all.assignments.iter() {
         match is_effective {
             true => lines.extend(effects(all, a, user.as_deref())),
-            false => lines.push(Line { from: a, user: None, place: a.place.clone(), role: a.role.clone() }),
+            false => lines.push(Line { from: a, user: None, target: a.target.clone(), role: a.role.clone() }),
         }
         if lines.len() > LINES_MAX {
             return Err(Fault::new(413, "The list is too long. Ask for one user.").into());
         }
     }
-    let is_in = |place: &Place, domain: &str| match place {
-        Place::Project(id) | Place::Domain(id) => {
+    let is_in = |target: &AssignmentTarget, domain: &str| match target {
+        AssignmentTarget::Project(id) | AssignmentTarget::Domain(id) => {
             all.projects.get(id).is_some_and(|p| p.domain_id() == domain)
         }
-        Place::System => false,
+        AssignmentTarget::System => false,
     };
-    let is_below = |place: &Place, top: &str| match place {
-        Place::Project(id) => all.projects.get(id).is_some_and(|p| all.above(p).iter().any(|a| a.id == top)),
+    let is_below = |target: &AssignmentTarget, top: &str| match target {
+        AssignmentTarget::Project(id) => {
+            all.projects.get(id).is_some_and(|p| all.above(p).iter().any(|a| a.id == top))
+        }
         _ => false,
     };
     let fits = |l: &Line<'_>| {
@@ -213,13 +215,13 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
         user.as_ref().is_none_or(|u| who == Some(u))
             && group.as_ref().is_none_or(|g| l.from.actor == Actor::Group(g.clone()))
             && role.as_ref().is_none_or(|r| *r == l.role)
-            && project
-                .as_ref()
-                .is_none_or(|p| l.place == Place::Project(p.clone()) || with_subtree && is_below(&l.place, p))
-            && domain.as_ref().is_none_or(|d| l.place == Place::Domain(d.clone()))
-            && (!system || l.place == Place::System)
+            && project.as_ref().is_none_or(|p| {
+                l.target == AssignmentTarget::Project(p.clone()) || with_subtree && is_below(&l.target, p)
+            })
+            && domain.as_ref().is_none_or(|d| l.target == AssignmentTarget::Domain(d.clone()))
+            && (!system || l.target == AssignmentTarget::System)
             && inherited.is_none_or(|is| is == l.from.inherited)
-            && ctx.only_domain().is_none_or(|d| is_in(&l.place, d))
+            && ctx.only_domain().is_none_or(|d| is_in(&l.target, d))
     };
     let lines = lines.into_iter().filter(fits).map(|l| line_json(ctx, all, &l, names)).collect();
     collection(ctx, "role_assignments", &[], lines)

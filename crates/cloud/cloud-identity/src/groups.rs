@@ -57,7 +57,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         name: f.need_text("name", 1..=64)?.to_owned(),
         domain: find_domain(all, f.text("domain_id", 0..=64)?.unwrap_or(own))?.id.clone(),
         description: f.text("description", 0..=65_535)?.unwrap_or_default().to_owned(),
-        extra: f.others(KNOWN),
+        extra: f.unknown_fields(KNOWN),
     };
     check_name(all, &group)?;
     let answer = shown(ctx, 201, &group);
@@ -83,7 +83,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if f.0.contains_key("description") {
         group.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
-    group.extra.extend(f.others(KNOWN));
+    group.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &group)?;
     let answer = shown(ctx, 200, &group);
     all.groups.put(group);
@@ -109,8 +109,8 @@ pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let (group, user) = (find(all, ctx.param("group_id"))?, users::find(all, ctx.param("user_id"))?);
     if all.members.get(&format!("{}/{}", user.id, group.id)).is_none() {
-        let says = format!("User '{}' not found in group '{}'.", user.id, group.id);
-        return Err(Fault::not_found(says).into());
+        let message = format!("User '{}' not found in group '{}'.", user.id, group.id);
+        return Err(Fault::not_found(message).into());
     }
     Ok(Answer::empty(204))
 }

@@ -8,13 +8,13 @@
 //!   each kind of thing. `lists`: their filters and pages.
 //! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
 
+mod bootstrap;
 mod catalog;
 mod credentials;
 mod ec2;
 mod enroll;
 mod factors;
 mod federated_users;
-mod first;
 mod grants;
 mod groups;
 mod limits;
@@ -31,9 +31,9 @@ mod trusts;
 mod user_credentials;
 mod users;
 
+pub use bootstrap::{BootstrapOptions, begin, housekeeping, register};
 pub use cloud_state::identity::IMPORTED_HASH;
 pub use cloud_state::identity::{Provider, Question};
-pub use first::{First, begin, keep_house, register};
 pub use passwords::nobodys;
 pub use tokens::authenticate;
 

@@ -54,9 +54,9 @@ fn find_registered<'s>(all: &'s Tables, id: &str) -> Result<&'s RegisteredLimit,
 
 fn check_unused(all: &Tables, id: &str) -> Result<(), Fault> {
     if all.limits.totals(LimitsBy::Registered(id)).count > 0 {
-        let says =
+        let message =
             format!("Unable to update or delete registered limit {id}: there are project limits for it.");
-        return Err(Fault::forbidden(says));
+        return Err(Fault::forbidden(message));
     }
     Ok(())
 }
@@ -84,9 +84,9 @@ fn store_registered(
         all.regions.get(region).ok_or_else(|| invalid("region_id", region))?;
     }
     if let Some(known) = enforced(all, service).filter(|known| !known.contains(&resource.as_str())) {
-        let says =
+        let message =
             format!("This service enforces no limit for {resource}, only for {known:?}. Use its quotas.");
-        return Err(Fault::bad_request(says));
+        return Err(Fault::bad_request(message));
     }
     if registered_for(all, service, region, resource).is_some_and(|other| other.id != limit.id) {
         return Err(Fault::conflict(

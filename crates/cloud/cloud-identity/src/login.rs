@@ -10,11 +10,11 @@ use crate::tokens::token_json;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_state::identity::{
-    CredentialsBy, Place, ProjectsBy, Scope, Secret, Token, Trust, User, UsersBy, micros,
+    AssignmentTarget, CredentialsBy, ProjectsBy, Scope, Secret, Token, Trust, User, UsersBy, micros,
 };
 use cloud_state::service::Run;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, Password, Reply, State, When};
+use cloud_state::{Ctx, Halt, Password, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -49,9 +49,9 @@ impl Proven {
     }
 }
 
-fn expecting(what: &str, place: &str) -> Fault {
+fn expecting(what: &str, location: &str) -> Fault {
     Fault::bad_request(format!(
-        "Expecting to find {what} in {place}. The server could not comply with the request since it is either \
+        "Expecting to find {what} in {location}. The server could not comply with the request since it is either \
          malformed or otherwise incorrect. The client is assumed to be in error."
     ))
 }
@@ -62,8 +62,8 @@ pub fn secret_hash(id: &str, secret: &str) -> String {
 }
 
 /// The domain that `{"domain": {"id" or "name"}}` names.
-fn domain<'s>(state: &'s State, of: Fields<'_>, place: &str) -> Result<Option<&'s str>, Fault> {
-    let Some(d) = of.object("domain")? else { return Err(expecting("domain", place)) };
+fn domain<'s>(state: &'s State, of: Fields<'_>, location: &str) -> Result<Option<&'s str>, Fault> {
+    let Some(d) = of.object("domain")? else { return Err(expecting("domain", location)) };
     let all = &state.identity.projects;
     let found = match (d.text("id", 0..=TEXT_MAX)?, d.text("name", 0..=TEXT_MAX)?) {
         (Some(id), _) => all.get(id).filter(|p| p.is_domain()),
@@ -81,22 +81,22 @@ fn user<'s>(state: &'s State, f: Fields<'_>) -> Result<(Option<&'s User>, String
     let Some(name) = f.text("name", 0..=TEXT_MAX)? else { return Err(expecting("id or name", "user")) };
     let domain = domain(state, f, "user")?;
     let found = domain.and_then(|d| state.identity.users.by(UsersBy::Name(d, name)).next());
-    let word = found.map_or_else(|| format!("?{name}"), |u| u.id.clone());
-    Ok((found, word))
+    let login_key = found.map_or_else(|| format!("?{name}"), |u| u.id.clone());
+    Ok((found, login_key))
 }
 
 fn by_password(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
     let f = f.need_object("password")?.need_object("user")?;
     let password = Password::new(f.need_text("password", 0..=TEXT_MAX)?);
-    let (user, word) = user(state, f)?;
+    let (user, login_key) = user(state, f)?;
     let hash = user.and_then(|u| u.password.as_deref());
-    let right = is_right(ctx, &word, user, hash, &password)?;
+    let right = is_right(ctx, &login_key, user, hash, &password)?;
     let Some(user) = user.filter(|u| right && state.identity.active_user(&u.id).is_some()) else {
         return Err(Fault::unauthorized().into());
     };
     if is_expired(ctx, user) {
-        let says = format!("The password is expired and needs to be changed for user: {}.", user.id);
-        return Err(Fault::new(401, says).into());
+        let message = format!("The password is expired and needs to be changed for user: {}.", user.id);
+        return Err(Fault::new(401, message).into());
     }
     Ok(Proven::by(user.id.clone(), "password"))
 }
@@ -144,8 +144,8 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
             bool::from(hash.as_bytes().ct_eq(secret_hash(&credential.id, secret).as_bytes()))
         }
         Secret::Chosen(hash) => {
-            let word = format!("credential/{}", credential.id);
-            is_right(ctx, &word, None, Some(hash), &Password::new(secret))?
+            let login_key = format!("credential/{}", credential.id);
+            is_right(ctx, &login_key, None, Some(hash), &Password::new(secret))?
         }
     };
     if !right || state.identity.active_user(&credential.user).is_none() {
@@ -162,7 +162,7 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
 }
 
 /// Where somebody wants to go. `None`: nothing was said.
-fn wanted(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fault> {
+fn requested_scope(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fault> {
     match auth.get("scope") {
         None => return Ok(None),
         Some(Value::String(s)) if s == "unscoped" => return Ok(Some(Scope::None)),
@@ -202,7 +202,7 @@ fn home(state: &State, user: &str) -> Scope {
     let project = state.identity.users.get(user).and_then(|u| u.default_project.clone());
     let project = project.filter(|p| {
         state.identity.active_project(p).is_some_and(|p| !p.is_domain())
-            && !state.identity.roles_at(user, &Place::Project(p.clone())).is_empty()
+            && !state.identity.roles_at(user, &AssignmentTarget::Project(p.clone())).is_empty()
     });
     project.map_or(Scope::None, Scope::Project)
 }
@@ -216,7 +216,7 @@ fn trust_id(auth: Fields<'_>) -> Result<Option<&str>, Fault> {
 /// A trust that gives this user a token now.
 fn usable_trust<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str, proven: &Proven) -> Result<&'s Trust, Fault> {
     let is_usable = |trust: &&Trust| {
-        trust.remaining_uses != Some(0) && trust.expires.is_none_or(|end| end > When::from(ctx.now))
+        trust.remaining_uses != Some(0) && trust.expires.is_none_or(|end| end > Timestamp::from(ctx.now))
     };
     let trust = state.identity.trusts.get(id).filter(is_usable).ok_or_else(Fault::unauthorized)?;
     if trust.trustee != proven.user || proven.credential.is_some() {
@@ -319,14 +319,14 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
         };
     }
     let trust = trust_id(auth)?.map(|id| usable_trust(ctx, state, id, &proven)).transpose()?;
-    let wanted = match trust {
+    let requested = match trust {
         Some(trust) => Some(trust.project.clone().map_or(Scope::None, Scope::Project)),
-        None => wanted(state, auth)?,
+        None => requested_scope(state, auth)?,
     };
-    let scope = match (&proven.only, wanted) {
-        (Some(only), Some(wanted)) if *only != wanted => return Err(Fault::unauthorized().into()),
+    let scope = match (&proven.only, requested) {
+        (Some(only), Some(requested)) if *only != requested => return Err(Fault::unauthorized().into()),
         (Some(only), _) => only.clone(),
-        (None, Some(wanted)) => wanted,
+        (None, Some(requested)) => requested,
         (None, None) => home(state, &proven.user),
     };
     let (token, text) = issue(ctx, state, proven, scope, trust)?;
@@ -342,7 +342,7 @@ pub fn issue(
     trust: Option<&Trust>,
 ) -> Result<(Value, String), Fault> {
     let issued = micros(ctx.now);
-    let expires = issued + ctx.here.options.expiration * 1_000_000;
+    let expires = issued + ctx.local.options.expiration * 1_000_000;
     let random = ctx.random();
     let audit = [Some(URL_SAFE_NO_PAD.encode(&random[..16])), proven.parent].into_iter().flatten().collect();
     let token = Token {
@@ -353,7 +353,7 @@ pub fn issue(
         expires: proven
             .until
             .into_iter()
-            .chain(trust.and_then(|t| t.expires).map(When::as_micros))
+            .chain(trust.and_then(|t| t.expires).map(Timestamp::as_micros))
             .fold(expires, u64::min),
         audit,
         credential: proven.credential,

@@ -5,7 +5,7 @@ use crate::login::{Proven, issue};
 use cloud_api::identity::logins::{BeginSignOn, FinishSignOn, IssuedToken, SignOnProvider, SignOnRequest};
 use cloud_api::{Created, Success};
 use cloud_state::identity::{Provider, Question, Scope};
-use cloud_state::{Ctx, Done, Halt, Password, State, Work};
+use cloud_state::{Ctx, Halt, Password, State, Work, WorkResult};
 use http_core::Fault;
 use serde_json::Value;
 
@@ -13,11 +13,11 @@ use serde_json::Value;
 const CALLBACK: &str = "/dashboard/sso/callback";
 
 fn provider<'c>(ctx: &'c Ctx<'_>) -> Result<&'c Provider, Fault> {
-    let provider = ctx.here.options.openid.as_ref();
+    let provider = ctx.local.options.openid.as_ref();
     provider.ok_or_else(|| Fault::not_found("The cloud has no single sign-on: cloud.conf has no [openid]."))
 }
 
-fn ask(ctx: &Ctx<'_>, question: Question) -> Result<Value, Halt> {
+fn query_provider(ctx: &Ctx<'_>, question: Question) -> Result<Value, Halt> {
     let provider = provider(ctx)?;
     let mut refusal = "The identity provider refuses the login.".to_owned();
     if matches!(question, Question::Introspect(_)) {
@@ -27,7 +27,7 @@ fn ask(ctx: &Ctx<'_>, question: Question) -> Result<Value, Halt> {
         );
     }
 
-    let Done::OpenId(answer) = ctx.work(Work::OpenId(provider.clone().into(), question))? else {
+    let WorkResult::OpenId(answer) = ctx.work(Work::OpenId(provider.clone().into(), question))? else {
         unreachable!("a result fits its work")
     };
     let answer = answer.map_err(|why| Fault::new(502, format!("The identity provider fails: {why}.")))?;
@@ -62,7 +62,7 @@ pub fn show(ctx: &Ctx<'_>, _: &State) -> Result<Success<SignOnProvider>, Halt> {
 
 /// `POST /v3/auth/OS-FEDERATION/openid/requests`.
 pub fn begin(ctx: &Ctx<'_>, _: &State, body: BeginSignOn) -> Result<Success<SignOnRequest>, Halt> {
-    let (provider, metadata) = (provider(ctx)?, ask(ctx, Question::Discover)?);
+    let (provider, metadata) = (provider(ctx)?, query_provider(ctx, Question::Discover)?);
     let endpoint = metadata["authorization_endpoint"].as_str().unwrap_or_default();
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs([
@@ -84,7 +84,7 @@ pub fn begin(ctx: &Ctx<'_>, _: &State, body: BeginSignOn) -> Result<Success<Sign
 pub fn finish(ctx: &Ctx<'_>, state: &mut State, body: FinishSignOn) -> Result<Created<IssuedToken>, Halt> {
     let (code, verifier) = (Password::new(&body.code), Password::new(&body.code_verifier));
     let redirect_uri = format!("{}{CALLBACK}", ctx.request.host);
-    let answer = ask(ctx, Question::Redeem { code, verifier, redirect_uri })?;
+    let answer = query_provider(ctx, Question::Redeem { code, verifier, redirect_uri })?;
     if !is_id_token(provider(ctx)?, &answer["token"], &body.nonce, ctx.now.sec) {
         return Err(Fault::new(401, "The identity provider's token is not for this login.").into());
     }
@@ -95,13 +95,13 @@ pub fn finish(ctx: &Ctx<'_>, state: &mut State, body: FinishSignOn) -> Result<Cr
 pub fn by_access_token(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<IssuedToken>, Halt> {
     let provider = provider(ctx)?;
     if ctx.param("idp_id") != provider.name || ctx.param("protocol_id") != OPENID {
-        let says = format!("The identity provider is {}, and its protocol is {OPENID}.", provider.name);
-        return Err(Fault::not_found(says).into());
+        let message = format!("The identity provider is {}, and its protocol is {OPENID}.", provider.name);
+        return Err(Fault::not_found(message).into());
     }
     let header = ctx.request.header("authorization").and_then(|header| header.split_once(' '));
     let (_, token) =
         header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or_else(Fault::unauthorized)?;
-    let answer = ask(ctx, Question::Introspect(Password::new(token.trim())))?;
+    let answer = query_provider(ctx, Question::Introspect(Password::new(token.trim())))?;
     if !is_access_token(provider, &answer["token"]) {
         return Err(Fault::new(401, "The access token was issued to another client.").into());
     }

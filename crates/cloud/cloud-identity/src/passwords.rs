@@ -1,7 +1,7 @@
 //! Passwords in requests: whether one is right, and the rules for a new one.
 
 use cloud_state::identity::{PasswordState, User, micros};
-use cloud_state::{Ctx, Done, Halt, Here, Options, Password, State, When, Work};
+use cloud_state::{Ctx, Halt, LocalState, Options, Password, State, Timestamp, Work, WorkResult};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub fn is_right(
     hash: Option<&str>,
     password: &Password,
 ) -> Result<bool, Halt> {
-    let Here { logins, options, .. } = ctx.here;
+    let LocalState { logins, options, .. } = ctx.local;
     // (Compared already: then what it was compared with counts, even if this was one wrong password too
     // many.)
     let compared = ctx.done.iter().find_map(|(work, done)| match work {
@@ -30,7 +30,7 @@ pub fn is_right(
         _ => None,
     });
     if let Some((compared, done)) = compared {
-        return Ok(*done == Done::Check(true) && hash == Some(compared));
+        return Ok(*done == WorkResult::Check(true) && hash == Some(compared));
     }
     let is_exempt = user.is_some_and(|user| user.has_option("ignore_lockout_failure_attempts"));
     let lifted = user.and_then(|user| user.password_state.unlocked);
@@ -48,9 +48,9 @@ pub fn is_right(
 pub fn hashed(ctx: &Ctx<'_>, password: &str) -> Result<String, Halt> {
     let mut salt = [0; 16];
     salt.copy_from_slice(&ctx.random()[..16]);
-    let rounds = ctx.here.options.password_hash_rounds;
+    let rounds = ctx.local.options.password_hash_rounds;
     match ctx.work(Work::Hash { password: Password::new(password), rounds, salt })? {
-        Done::Hash(hash) => Ok(hash),
+        WorkResult::Hash(hash) => Ok(hash),
         _ => unreachable!("the program hashes what it is told to"),
     }
 }
@@ -69,25 +69,27 @@ pub enum SetBy {
 
 /// The rules that bind only a user who changes their own password.
 fn check_own_change(ctx: &Ctx<'_>, user: &User, password: &str) -> Result<(), Halt> {
-    let rules = &ctx.here.options.passwords;
+    let rules = &ctx.local.options.passwords;
     if user.has_option("lock_password") {
         return Err(Fault::bad_request("Changing your password is not allowed. Ask an administrator.").into());
     }
     let days = rules.minimum_password_age;
-    let is_young = |chosen: When| When::from(ctx.now).since(chosen) < DAY * days;
+    let is_young = |chosen: Timestamp| Timestamp::from(ctx.now).since(chosen) < DAY * days;
     if user.password_state.chosen.is_some_and(is_young) && !is_expired(ctx, user) {
-        let says = format!("You cannot change your password yet: it must be used for {days} day(s) first.");
-        return Err(Fault::bad_request(says).into());
+        let message =
+            format!("You cannot change your password yet: it must be used for {days} day(s) first.");
+        return Err(Fault::bad_request(message).into());
     }
     let count = rules.unique_last_password_count;
     for hash in user.password.iter().chain(&user.password_state.former).take(count) {
         // Under another name, so that no comparison counts as a failed login.
         let who = format!("history/{}", user.id);
         if ctx.work(Work::Check { who, password: Password::new(password), hash: hash.clone() })?
-            == Done::Check(true)
+            == WorkResult::Check(true)
         {
-            let says = format!("The new password cannot be identical to any of the last {count} passwords.");
-            return Err(Fault::bad_request(says).into());
+            let message =
+                format!("The new password cannot be identical to any of the last {count} passwords.");
+            return Err(Fault::bad_request(message).into());
         }
     }
     Ok(())
@@ -95,7 +97,7 @@ fn check_own_change(ctx: &Ctx<'_>, user: &User, password: &str) -> Result<(), Ha
 
 /// Gives a user a new password, if the rules allow it. The user's tokens become void.
 pub fn set(ctx: &Ctx<'_>, state: &State, user: &mut User, password: &str, by: SetBy) -> Result<(), Halt> {
-    let rules = &ctx.here.options.passwords;
+    let rules = &ctx.local.options.passwords;
     rules.check_strength(password).map_err(Fault::bad_request)?;
     if by == SetBy::User {
         check_own_change(ctx, user, password)?;

@@ -56,11 +56,11 @@ pub fn check_mutable(what: &str, id: &str, options: &Extra, change: Option<Field
         f.0.len() == 1 && f.object("options").ok().flatten().is_some_and(|o| !is_immutable(o.0))
     });
     if is_immutable(options) && !frees {
-        let doing = if change.is_some() { "update" } else { "delete" };
-        let says = format!(
-            "Cannot {doing} immutable {what} resource: {id}. Set resource option \"immutable\" to false first."
+        let operation = if change.is_some() { "update" } else { "delete" };
+        let message = format!(
+            "Cannot {operation} immutable {what} resource: {id}. Set resource option \"immutable\" to false first."
         );
-        return Err(Fault::forbidden(says));
+        return Err(Fault::forbidden(message));
     }
     Ok(())
 }
@@ -88,7 +88,7 @@ fn is_tag(t: &str) -> bool {
 fn check_name(all: &Tables, p: &Project) -> Result<(), Fault> {
     let name = ProjectsBy::Name(p.domain.as_deref(), &p.name);
     let Some(other) = all.projects.by(name).find(|o| o.id != p.id) else { return Ok(()) };
-    let says = if p.is_domain() {
+    let message = if p.is_domain() {
         format!("it is not permitted to have two projects acting as domains with the same name: {}.", p.name)
     } else {
         format!(
@@ -96,7 +96,7 @@ fn check_name(all: &Tables, p: &Project) -> Result<(), Fault> {
             p.name, other.id
         )
     };
-    Err(Fault::conflict(format!("Conflict occurred attempting to store project - {says}")))
+    Err(Fault::conflict(format!("Conflict occurred attempting to store project - {message}")))
 }
 
 fn make(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>, is_domain: bool) -> Result<Project, Halt> {
@@ -130,7 +130,7 @@ fn make(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>, is_domain: bool) -> Resu
         description: f.text("description", 0..=65_535)?.unwrap_or_default().to_owned(),
         tags: tag_list(f)?.unwrap_or_default(),
         options: options(f, &Extra::new())?,
-        extra: f.others(KNOWN),
+        extra: f.unknown_fields(KNOWN),
         tokens_from: 0,
     };
     check_name(all, &project)?;
@@ -166,7 +166,7 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, id: &str, f: Fields<'_>) -> Result<Proje
         p.tags = tags;
     }
     p.options = options(f, &p.options)?;
-    p.extra.extend(f.others(KNOWN));
+    p.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &p)?;
     all.projects.put(p.clone());
     Ok(p)
@@ -260,23 +260,24 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let p = find(all, ctx.param("project_id"))?;
     let mut value = p.json();
-    let asks = |key: &str| ctx.request.flag(key) == Some(true);
+    let has_flag = |key: &str| ctx.request.flag(key) == Some(true);
     for what in ["parents", "subtree"] {
-        if asks(&format!("{what}_as_list")) && asks(&format!("{what}_as_ids")) {
-            let says = format!("Cannot use {what}_as_list and {what}_as_ids query params at the same time.");
-            return Err(Fault::bad_request(says).into());
+        if has_flag(&format!("{what}_as_list")) && has_flag(&format!("{what}_as_ids")) {
+            let message =
+                format!("Cannot use {what}_as_list and {what}_as_ids query params at the same time.");
+            return Err(Fault::bad_request(message).into());
         }
     }
-    if asks("parents_as_list") {
+    if has_flag("parents_as_list") {
         let above = all.above(p).into_iter().filter(|p| !p.is_domain());
         value["parents"] = above.map(|p| json!({"project": p.json()})).collect();
-    } else if asks("parents_as_ids") {
+    } else if has_flag("parents_as_ids") {
         value["parents"] =
             all.above(p).iter().rev().fold(Value::Null, |above, p| json!({p.id.as_str(): above}));
     }
-    if asks("subtree_as_list") {
+    if has_flag("subtree_as_list") {
         value["subtree"] = below(all, &p.id, 0).iter().map(|p| json!({"project": p.json()})).collect();
-    } else if asks("subtree_as_ids") {
+    } else if has_flag("subtree_as_ids") {
         value["subtree"] = ids_below(all, &p.id, 0);
     }
     Ok(ctx.member(200, "project", &format!("/v3/projects/{}", p.id), value))
@@ -312,20 +313,20 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check_mutable("project", id, &p.options, None)?;
     if p.is_domain() {
         if p.enabled {
-            let says = format!(
+            let message = format!(
                 "Cannot delete project that is acting as a domain and is enabled: {id}. Disable it first."
             );
-            return Err(Fault::forbidden(says).into());
+            return Err(Fault::forbidden(message).into());
         }
         if all.users.by(UsersBy::Domain(id)).next().is_some() {
             return Err(Fault::forbidden("The domain has users: delete it as a domain.").into());
         }
     }
     if all.projects.by(ProjectsBy::Parent(id)).next().is_some() {
-        let says = format!(
+        let message = format!(
             "Cannot delete the project {id} since it is not a leaf in the hierarchy. Use the cascade option if you want to delete a whole subtree."
         );
-        return Err(Fault::forbidden(says).into());
+        return Err(Fault::forbidden(message).into());
     }
     all.drop_project(id);
     state.network.drop_project(id);

@@ -20,9 +20,9 @@ fn check_name(all: &Tables, r: &Role) -> Result<(), Fault> {
     if all.roles.by(RolesBy::Name(r.domain.as_deref(), &r.name)).all(|o| o.id == r.id) {
         return Ok(());
     }
-    let says =
+    let message =
         format!("Conflict occurred attempting to store role - Duplicate entry found with name {}.", r.name);
-    Err(Fault::conflict(says))
+    Err(Fault::conflict(message))
 }
 
 /// `GET /v3/roles`: those of one domain, or those of none.
@@ -47,7 +47,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         domain,
         description: f.text("description", 0..=65_535)?.map(str::to_owned),
         options: options(f, &Extra::new())?,
-        extra: f.others(KNOWN),
+        extra: f.unknown_fields(KNOWN),
     };
     check_name(all, &role)?;
     let answer = shown(ctx, 201, &role);
@@ -81,7 +81,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         role.description = f.text("description", 0..=65_535)?.map(str::to_owned);
     }
     role.options = options(f, &role.options)?;
-    role.extra.extend(f.others(KNOWN));
+    role.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &role)?;
     let answer = shown(ctx, 200, &role);
     all.roles.put(role);

@@ -2,8 +2,10 @@
 
 use crate::catalog::offered;
 use crate::lists::collection;
-use cloud_state::identity::{Caller, GRACE_US, Place, Revoked, Scope, Tables, Token, micros, time};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::identity::{
+    AssignmentTarget, Caller, GRACE_US, Revoked, Scope, Tables, Token, micros, time,
+};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::time::zulu;
 use http_core::{Answer, Fault};
 use serde_json::{Value, json};
@@ -13,7 +15,7 @@ pub fn authenticate(ctx: &Ctx<'_>, state: &State) -> Result<Caller, Fault> {
     let text = ctx.request.header("x-auth-token").ok_or_else(Fault::unauthorized)?;
     let token = Token::open(&state.identity.keys, text).ok_or_else(Fault::unauthorized)?;
     let caller = state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)?;
-    Ok(ctx.here.options.roles.confine(&state.identity, caller))
+    Ok(ctx.local.options.roles.confine(&state.identity, caller))
 }
 
 /// `{"id", "name"}` of a domain.
@@ -29,7 +31,7 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
         "methods": token.methods,
         "user": {
             "domain": user.map(|u| domain_json(all, &u.domain)), "id": token.user,
-            "name": user.map(|u| &u.name), "password_expires_at": user.and_then(|u| u.password_expiry()).map(When::micros),
+            "name": user.map(|u| &u.name), "password_expires_at": user.and_then(|u| u.password_expiry()).map(Timestamp::micros),
         },
         "audit_ids": token.audit,
         "expires_at": zulu(time(token.expires)),
@@ -50,7 +52,7 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
             let domain = p.map(|p| domain_json(all, p.domain_id()));
             out["project"] = json!({"domain": domain, "id": id, "name": p.map(|p| &p.name)});
             out["is_domain"] = false.into();
-            let roles = &ctx.here.options.roles;
+            let roles = &ctx.local.options.roles;
             if roles.are_scoped {
                 out["is_admin_project"] = roles.is_admin_project(all, caller).into();
             }
@@ -136,7 +138,7 @@ pub fn domains(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /v3/auth/system`.
 pub fn system(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let may = !state.identity.roles_at(&ctx.caller().token.user, &Place::System).is_empty();
+    let may = !state.identity.roles_at(&ctx.caller().token.user, &AssignmentTarget::System).is_empty();
     let all = if may { json!([{"all": true}]) } else { json!([]) };
     Ok(Answer::json(200, &json!({"system": all, "links": {"self": ctx.url()}})))
 }

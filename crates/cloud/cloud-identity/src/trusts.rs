@@ -8,7 +8,7 @@ use cloud_api::identity::trusts::{
 };
 use cloud_api::{Created, Json, NoContent, Success};
 use cloud_route::Query;
-use cloud_state::identity::{Place, RolesBy, Scope, Tables, Trust, TrustsBy};
+use cloud_state::identity::{AssignmentTarget, RolesBy, Scope, Tables, Trust, TrustsBy};
 use cloud_state::rights::{Grant, Target};
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
@@ -69,7 +69,7 @@ fn lent_roles(
 ) -> Result<BTreeSet<String>, Fault> {
     let caller = ctx.caller();
     let held = match caller.token.credential {
-        None => all.roles_at(&caller.token.user, &Place::Project(project.to_owned())),
+        None => all.roles_at(&caller.token.user, &AssignmentTarget::Project(project.to_owned())),
         Some(_) => caller.roles.clone(),
     };
     let role = |reference: &RoleReference| {

@@ -6,7 +6,7 @@ use cloud_api::identity::credentials::{
     CreateCredential, CredentialResponse, CredentialView, Credentials, UpdateCredential,
 };
 use cloud_api::{Created, Json, NoContent, Success};
-use cloud_state::identity::{Place, Tables, UserCredential, UserCredentialsBy};
+use cloud_state::identity::{AssignmentTarget, Tables, UserCredential, UserCredentialsBy};
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -66,7 +66,7 @@ fn check_role(ctx: &Ctx<'_>, all: &Tables, credential: &UserCredential) -> Resul
         return Ok(());
     };
     if ctx.caller().has("admin")
-        || !all.roles_at(&credential.user, &Place::Project(project.clone())).is_empty()
+        || !all.roles_at(&credential.user, &AssignmentTarget::Project(project.clone())).is_empty()
     {
         return Ok(());
     }

@@ -62,8 +62,8 @@ fn set_options(state: &State, user: &mut User, f: Fields<'_>) -> Result<(), Faul
             factors::parse_rules(value)?;
             user.options.insert(name.clone(), value.clone());
         } else if name != MULTI_FACTOR_RULES && !OPTIONS.contains(&name.as_str()) {
-            let says = format!("Invalid input for field 'options': {name:.255} is no option of users");
-            return Err(Fault::bad_request(says));
+            let message = format!("Invalid input for field 'options': {name:.255} is no option of users");
+            return Err(Fault::bad_request(message));
         } else if let Some(is_on) = options.flag(name)? {
             if is_on {
                 state.check_level(CloudLevel::V2, "options of users")?;
@@ -136,7 +136,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         password: None,
         password_state: PasswordState::default(),
         options: Extra::new(),
-        extra: f.others(KNOWN),
+        extra: f.unknown_fields(KNOWN),
         tokens_from: 0,
     };
     check_name(all, &user)?;
@@ -169,7 +169,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     let is_disabled = f.flag("enabled")? == Some(false) && user.enabled;
     user.enabled = f.flag("enabled")?.unwrap_or(user.enabled);
-    user.extra.extend(f.others(KNOWN));
+    user.extra.extend(f.unknown_fields(KNOWN));
     check_name(all, &user)?;
     let password = f.text("password", 0..=PASSWORD_MAX)?;
     if let Some(password) = password {
@@ -179,7 +179,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         user.tokens_from = micros(ctx.now);
     }
     let can_lock =
-        ctx.here.options.passwords.lockout_failure_attempts.is_some() && state.level() >= CloudLevel::V2;
+        ctx.local.options.passwords.lockout_failure_attempts.is_some() && state.level() >= CloudLevel::V2;
     if can_lock && (password.is_some() || f.flag("enabled")? == Some(true)) {
         user.password_state.unlocked = Some(ctx.now.into());
     }

@@ -8,7 +8,7 @@
 //! ([`crate::Order::Watch`]).
 
 use crate::limits::{self, Resource};
-use crate::seen::{find, find_own, is_admin};
+use crate::visibility::{find, find_own, is_admin};
 use cloud_state::image::{Content, Image, ImagesBy, PREFIX, Status, Writer};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
@@ -87,8 +87,8 @@ pub fn admit(state: &State, image: &Image, status: Status) -> Result<(), Fault> 
         return Err(Fault::conflict(format!("Image status transition from {from} to {to} is not allowed")));
     }
     if image.disk_format.is_none() || image.container_format.is_none() {
-        let says = "Properties disk_format, container_format must be set prior to saving data.";
-        return Err(Fault::bad_request(says));
+        let message = "Properties disk_format, container_format must be set prior to saving data.";
+        return Err(Fault::bad_request(message));
     }
     let space = if status == Status::Uploading { Resource::Staged } else { Resource::Size };
     limits::check(state, &image.owner, &[Resource::Uploading, space])
@@ -112,7 +112,7 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
     let flow = Flow::Store {
         image: image.id.clone(),
         format: image.file_format().to_owned(),
-        stores_mismatch: !ctx.here.options.images.require_image_format_match
+        stores_mismatch: !ctx.local.options.images.require_image_format_match
             && state.level() >= CloudLevel::V2,
         ticket: ticket.clone(),
         project: ctx.caller().project().unwrap_or_default().to_owned(),
@@ -166,8 +166,8 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
     let image = find(ctx, state, ctx.param("image_id"))?;
     if image.status == Status::Deactivated && !is_admin(ctx) {
-        let says = "The requested image has been deactivated. Image data download is forbidden.";
-        return Err(Fault::forbidden(says).into());
+        let message = "The requested image has been deactivated. Image data download is forbidden.";
+        return Err(Fault::forbidden(message).into());
     }
     let Some(content) = image.content.as_ref().filter(|_| image.has_file()) else {
         return Ok(Answer::empty(204));

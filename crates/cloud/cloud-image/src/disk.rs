@@ -1,7 +1,7 @@
 //! For other services: disks made of images, and images of disks.
 
 use crate::limits::{self, Resource};
-use crate::seen::{find, is_admin};
+use crate::visibility::{find, is_admin};
 use cloud_state::image::{Image, Status, Visibility, Writer};
 use cloud_state::{Ctx, State};
 use http_core::Fault;
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// An image as the beginning of a disk.
 #[derive(Clone, Debug)]
-pub struct Disk {
+pub struct DiskSource {
     /// Bytes of the disk in it.
     pub bytes: u64,
     /// GiB that a disk made of it must have.
@@ -29,7 +29,7 @@ pub fn packing(state: &State, id: &str) -> Option<String> {
 }
 
 /// An image that a disk can be made of.
-pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
+pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<DiskSource, Fault> {
     let refused = |_| Fault::bad_request("Invalid image identifier or unable to access requested image.");
     let image = find(ctx, state, id).map_err(refused)?;
     let Some(content) = image.content.as_ref().filter(|_| image.status == Status::Active) else {
@@ -38,18 +38,18 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
     if content.size == 0
         && let Some(snapshot) = crate::of_servers::snapshots(image).next()
     {
-        let says =
+        let message =
             format!("Image {id} holds no disk. It stands for volume snapshots, first of all {snapshot}.");
-        return Err(Fault::bad_request(says));
+        return Err(Fault::bad_request(message));
     }
     if let Some(why) = image.refusal() {
         return Err(Fault::bad_request(format!("No disk can be made of image {id}: {why}")));
     }
     let format = image.disk_format.as_deref().unwrap_or_default();
     if image.is_archive() {
-        let says =
+        let message =
             format!("Image {id} is an archive. Upload the disk in it, with the container format bare.");
-        return Err(Fault::bad_request(says));
+        return Err(Fault::bad_request(message));
     }
     let text = |t: &Option<String>| t.clone().unwrap_or_default();
     let mut metadata: BTreeMap<String, String> =
@@ -64,7 +64,7 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
         ("min_ram".to_owned(), image.min_ram.to_string()),
         ("size".to_owned(), content.size.to_string()),
     ]);
-    Ok(Disk { bytes: content.virtual_size, min_disk: image.min_disk, metadata })
+    Ok(DiskSource { bytes: content.virtual_size, min_disk: image.min_disk, metadata })
 }
 
 /// An image that becomes a copy of a volume, or of a server's disk.

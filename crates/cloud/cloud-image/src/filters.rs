@@ -1,6 +1,6 @@
 //! The filters of `GET /v2/images`. A key that is no attribute names a property.
 
-use cloud_state::When;
+use cloud_state::Timestamp;
 use cloud_state::image::{Image, Visibility};
 use http_core::query::{Comparison, boolean, invalid, parse_bool, unsigned};
 use http_core::{Fault, Request};
@@ -70,7 +70,7 @@ fn number(key: &str, text: &str) -> Result<Option<Filter>, Fault> {
     Ok(Some(Box::new(move |i| field(i).is_some_and(|have| operator.holds(have, bound)))))
 }
 
-fn time(key: &str, text: &str, field: fn(&Image) -> When) -> Result<Filter, Fault> {
+fn time(key: &str, text: &str, field: fn(&Image) -> Timestamp) -> Result<Filter, Fault> {
     let (operator, bound) = Comparison::with_time(key, text)?;
     Ok(Box::new(move |i| operator.holds(field(i).whole_seconds(), bound.into())))
 }

@@ -1,11 +1,11 @@
 //! Images: making, showing, listing and deleting them.
 
 use crate::limits::{self, Resource};
-use crate::seen::{find, find_own, is_admin, is_owner, json, membership};
+use crate::visibility::{find, find_own, is_admin, is_owner, json, membership};
 use crate::{filters, imports, patch};
-use cloud_state::image::{Consent, Image, ImagesBy, PREFIX, Status, Visibility, Writer};
+use cloud_state::image::{Image, ImagesBy, MemberStatus, PREFIX, Status, Visibility, Writer};
 use cloud_state::volume::status as volume_status;
-use cloud_state::{Ctx, Reply, State, When, list};
+use cloud_state::{Ctx, Reply, State, Timestamp, list};
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -61,7 +61,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.image.images.get(&id).is_some() {
         return Err(Fault::conflict(format!("Image ID {id} already exists!")).into());
     }
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     let mut image = Image {
         id,
         owner: project.to_owned(),
@@ -126,9 +126,9 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 fn change_status(ctx: &Ctx<'_>, state: &mut State, to: Status) -> Reply {
     let mut image = find_own(ctx, state, ctx.param("image_id"))?;
     if !image.has_file() {
-        let says =
+        let message =
             format!("Not allowed to change an image that is {} to {}.", image.status.word(), to.word());
-        return Err(Fault::forbidden(says).into());
+        return Err(Fault::forbidden(message).into());
     }
     (image.status, image.updated) = (to, ctx.now.into());
     state.image.images.put(image);
@@ -154,11 +154,11 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         }
     };
     let consent = match r.query("member_status").as_deref() {
-        None => Some(Consent::Accepted),
+        None => Some(MemberStatus::Accepted),
         Some("all") => None,
         Some(s) => {
             let wrong = || Fault::bad_request(format!("Invalid status: {s}"));
-            Some(Consent::parse(s).ok_or_else(wrong)?)
+            Some(MemberStatus::parse(s).ok_or_else(wrong)?)
         }
     };
     let (hidden, matches) = (r.switch("os_hidden")?, filters::parse(r)?);

@@ -2,7 +2,7 @@
 
 use crate::data;
 use crate::limits::{self, Resource};
-use crate::seen::find_own;
+use crate::visibility::find_own;
 use cloud_api::image::imports::{
     ImportImage, ImportInfo, ImportMethod, ImportMethods, Task, TaskInput, TaskMethod, TaskRequest,
     TaskStatus, Tasks,
@@ -18,7 +18,7 @@ const DOWNLOADS_MAX: usize = 128;
 
 /// The methods that are switched on.
 pub fn methods(ctx: &Ctx<'_>) -> Vec<ImportMethod> {
-    let download = ctx.here.options.images.allows_downloads().then_some(ImportMethod::Download);
+    let download = ctx.local.options.images.allows_downloads().then_some(ImportMethod::Download);
     [ImportMethod::Staged].into_iter().chain(download).collect()
 }
 
@@ -34,7 +34,7 @@ fn begin_download(
     image: &mut Image,
     uri: Option<String>,
 ) -> Result<String, Fault> {
-    let options = &ctx.here.options.images;
+    let options = &ctx.local.options.images;
     if !options.allows_downloads() {
         return Err(Fault::bad_request(
             "The import method web-download is off: the operator allows no source.",
@@ -47,8 +47,8 @@ fn begin_download(
     state.check_level(CloudLevel::V2, "web-download")?;
     data::admit(state, image, Status::Importing)?;
     if state.image.images.totals(ImagesBy::Importing(&image.owner)).count >= DOWNLOADS_MAX {
-        let says = format!("This project has {DOWNLOADS_MAX} downloads that run or wait.");
-        return Err(Fault::new(429, says).with("retry-after", "5"));
+        let message = format!("This project has {DOWNLOADS_MAX} downloads that run or wait.");
+        return Err(Fault::new(429, message).with("retry-after", "5"));
     }
     image.writer = Some(Writer::Download { uri: url.to_string() });
     (image.status, image.why, image.since) = (Status::Importing, None, ctx.now.into());
@@ -64,8 +64,8 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Acc
     let uri = match body.method.name {
         ImportMethod::Download => Some(begin_download(ctx, state, &mut image, body.method.uri)?),
         ImportMethod::Staged if image.status != Status::Uploading || image.writer.is_some() => {
-            let says = "Only images with status 'uploading' and a staged file can be imported.";
-            return Err(Fault::conflict(says).into());
+            let message = "Only images with status 'uploading' and a staged file can be imported.";
+            return Err(Fault::conflict(message).into());
         }
         // The file is in its place already.
         ImportMethod::Staged => {

@@ -30,11 +30,11 @@ mod patch;
 mod policy;
 mod routes;
 mod schemas;
-mod seen;
+mod visibility;
 mod work;
 
 pub use cloud_state::image::Content;
-pub use cloud_state::image::Order;
+pub use cloud_state::image::ImageJob;
 pub use cloud_state::image::{Host, ImageOptions, Url, Visibility, Writer};
 pub use data::{Flow, takes_bytes};
 pub use disk::{Copied, begin_copy, disk, is_copied, packing};

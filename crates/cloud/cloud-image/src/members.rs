@@ -1,8 +1,8 @@
 //! Projects that an image is shared with. The owner adds them, and each says for itself whether its lists
 //! show the image.
 
-use crate::seen::{find, find_own, is_admin, is_owner};
-use cloud_state::image::{Consent, Image, Member, Visibility};
+use crate::visibility::{find, find_own, is_admin, is_owner};
+use cloud_state::image::{Image, Member, MemberStatus, Visibility};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 const COUNT_MAX: usize = 128;
 
 /// The members that the caller may see: the owner all, each of them himself.
-fn seen<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Vec<&'s Member> {
-    let all = state.image.members.starting(&Member::place(&image.id, ""));
+fn visible_members<'s>(ctx: &Ctx<'_>, state: &'s State, image: &Image) -> Vec<&'s Member> {
+    let all = state.image.members.starting(&Member::key_of(&image.id, ""));
     let sees_all = is_admin(ctx) || is_owner(ctx, image);
     all.filter(|m| sees_all || ctx.caller().project() == Some(m.project.as_str())).collect()
 }
@@ -26,7 +26,7 @@ fn lost(ctx: &Ctx<'_>) -> Fault {
     Fault::not_found(format!("{member} not found in the member list of the image {image}."))
 }
 fn find_member(ctx: &Ctx<'_>, state: &State, image: &Image) -> Result<Member, Fault> {
-    let member = seen(ctx, state, image).into_iter().find(|m| m.project == ctx.param("member_id"));
+    let member = visible_members(ctx, state, image).into_iter().find(|m| m.project == ctx.param("member_id"));
     member.cloned().ok_or_else(|| lost(ctx))
 }
 
@@ -34,7 +34,7 @@ fn find_member(ctx: &Ctx<'_>, state: &State, image: &Image) -> Result<Member, Fa
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let image = find(ctx, state, ctx.param("image_id"))?;
     shared(image)?;
-    let all: Vec<Value> = seen(ctx, state, image).into_iter().map(Member::json).collect();
+    let all: Vec<Value> = visible_members(ctx, state, image).into_iter().map(Member::json).collect();
     Ok(Answer::json(200, &json!({"members": all, "schema": "/v2/schemas/members"})))
 }
 /// `GET /v2/images/{image_id}/members/{member_id}`.
@@ -48,16 +48,17 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     shared(&image)?;
     let body = Fields::whole(ctx.request)?;
     let project = Fields(&body).need_text("member", 1..=255)?.to_owned();
-    if state.image.members.get(&Member::place(&image.id, &project)).is_some() {
+    if state.image.members.get(&Member::key_of(&image.id, &project)).is_some() {
         return Err(Fault::conflict(format!("{project} is a member of image {} already.", image.id)).into());
     }
-    if seen(ctx, state, &image).len() >= COUNT_MAX {
+    if visible_members(ctx, state, &image).len() >= COUNT_MAX {
         return Err(
             Fault::new(413, "The limit has been exceeded on the number of allowed image members.").into()
         );
     }
     let now = ctx.now.into();
-    let member = Member { image: image.id, project, status: Consent::Pending, created: now, updated: now };
+    let member =
+        Member { image: image.id, project, status: MemberStatus::Pending, created: now, updated: now };
     let answer = Answer::json(200, &member.json());
     state.image.members.put(member);
     Ok(answer)
@@ -70,7 +71,7 @@ pub fn answer(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::forbidden(format!("Not allowed to update members for image {}.", image.id)).into());
     }
     let body = Fields::whole(ctx.request)?;
-    let status = Consent::parse(Fields(&body).need_text("status", 1..=255)?);
+    let status = MemberStatus::parse(Fields(&body).need_text("status", 1..=255)?);
     let wrong =
         || Fault::bad_request("Incorrect request: Status must be \"pending\", \"accepted\" or \"rejected\".");
     (member.status, member.updated) = (status.ok_or_else(wrong)?, ctx.now.into());
@@ -81,7 +82,7 @@ pub fn answer(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /v2/images/{image_id}/members/{member_id}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let image = find_own(ctx, state, ctx.param("image_id"))?;
-    if !state.image.members.remove(&Member::place(&image.id, ctx.param("member_id"))) {
+    if !state.image.members.remove(&Member::key_of(&image.id, ctx.param("member_id"))) {
         return Err(lost(ctx).into());
     }
     Ok(Answer::empty(204))

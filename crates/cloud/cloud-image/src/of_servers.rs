@@ -2,10 +2,10 @@
 //!
 //! The owner of an image can change its properties. So whatever they name needs a check of its own.
 
-use crate::seen::find;
-use cloud_state::image::{Image, ImagesBy, Order, Status};
+use crate::visibility::find;
+use cloud_state::image::{Image, ImageJob, ImagesBy, Status};
 use cloud_state::volume::CopyStatus;
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use serde_json::{Map, Value};
 
 /// The property that lists the volumes of an image, as JSON.
@@ -37,12 +37,12 @@ pub fn snapshots(image: &Image) -> impl Iterator<Item = String> + use<> {
 }
 
 /// The image becomes active when all its snapshots are available, and goes if one never will be.
-pub(crate) fn order(state: &State, image: String, snapshots: &[String]) -> Option<Order> {
+pub(crate) fn desired_job(state: &State, image: String, snapshots: &[String]) -> Option<ImageJob> {
     let mut statuses = snapshots.iter().map(|id| state.volume.snapshots.get(id).map(|s| s.status));
     match statuses.find(|status| *status != Some(CopyStatus::Available)) {
-        None => Some(Order::Empty { image }),
+        None => Some(ImageJob::Empty { image }),
         Some(Some(CopyStatus::Creating)) => None,
-        Some(_) => Some(Order::Delete { image }),
+        Some(_) => Some(ImageJob::Delete { image }),
     }
 }
 
@@ -56,7 +56,7 @@ pub fn backups<'s>(state: &'s State, project: &str, server: &str, backup_type: &
 }
 
 /// Deletes an image of a server. False if it is protected, or gone.
-pub fn delete(state: &mut State, now: When, id: &str) -> bool {
+pub fn delete(state: &mut State, now: Timestamp, id: &str) -> bool {
     let image =
         state.image.images.get(id).filter(|image| !image.protected && image.status != Status::Deleted);
     let Some(image) = image.cloned() else { return false };

@@ -1,6 +1,6 @@
 //! Changes of an image: lists of `{op, path, value}`, and tags.
 
-use crate::seen::{find_own, is_admin, json};
+use crate::visibility::{find_own, is_admin, json};
 use cloud_state::image::{Image, Status, Visibility};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
@@ -56,8 +56,8 @@ fn text<'v>(key: &str, value: &'v Value, max: usize) -> Result<&'v str, Fault> {
 }
 fn amount(key: &str, value: &Value) -> Result<u64, Fault> {
     if value.as_i64().is_some_and(|n| n < 0) {
-        let says = format!("Invalid value '{value}' for parameter '{key}': Cannot be a negative value");
-        return Err(Fault::bad_request(says));
+        let message = format!("Invalid value '{value}' for parameter '{key}': Cannot be a negative value");
+        return Err(Fault::bad_request(message));
     }
     value.as_u64().filter(|n| *n <= i32::MAX as u64).ok_or_else(|| wrong(key, value))
 }
@@ -114,8 +114,8 @@ pub fn set(ctx: &Ctx<'_>, image: &mut Image, key: &str, value: &Value) -> Result
         }
         "id" => return Err(Fault::forbidden("Attribute 'id' is read-only.")),
         "locations" => {
-            let says = "It's not allowed to add locations if locations are invisible.";
-            return Err(Fault::forbidden(says));
+            let message = "It's not allowed to add locations if locations are invisible.";
+            return Err(Fault::forbidden(message));
         }
         _ if key.starts_with("os_glance") => {
             return Err(Fault::forbidden(format!("Attribute '{key}' is reserved.")));
@@ -174,8 +174,8 @@ pub fn patch(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "application/openstack-images-v2.0-json-patch, application/openstack-images-v2.1-json-patch";
     let kind = ctx.request.header("content-type").unwrap_or_default();
     if kind.is_empty() || !KINDS.split(", ").any(|k| kind.starts_with(k)) {
-        let says = format!("The request media type {kind} is not supported by this server.");
-        return Err(Fault::new(415, says).with("accept-patch", KINDS).into());
+        let message = format!("The request media type {kind} is not supported by this server.");
+        return Err(Fault::new(415, message).with("accept-patch", KINDS).into());
     }
     let mut image = find_own(ctx, state, ctx.param("image_id"))?;
     let Ok(Value::Array(changes)) = serde_json::from_slice(&ctx.request.body) else {

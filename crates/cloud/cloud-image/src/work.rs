@@ -1,10 +1,10 @@
 //! Work that images want in Ceph.
 
 use cloud_state::feed::Changes;
-use cloud_state::image::{Content, Image, ImagesBy, Order, Status, Writer};
-use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
+use cloud_state::image::{Content, Image, ImageJob, ImagesBy, Status, Writer};
+use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
 use cloud_state::volume::status as volume_status;
-use cloud_state::{State, When};
+use cloud_state::{State, Timestamp};
 use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
@@ -12,34 +12,35 @@ use types::Utime;
 /// An upload is left alone for so long. It has opened its image by then.
 const UPLOAD_BEGINS: Duration = Duration::from_secs(60);
 /// A copy that did not succeed for so long is given up.
-const COPY_PATIENCE: Duration = Duration::from_secs(3600);
+const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-fn order(state: &State, image: &Image, now: When) -> Option<Order> {
+fn desired_job(state: &State, image: &Image, now: Timestamp) -> Option<ImageJob> {
     let id = image.id.clone();
     match &image.writer {
         // (Disks that are being made of it still need it.)
         _ if image.status == Status::Deleted => {
-            let is_wanted = volume_status::is_wanted(&state.volume, &id) || state.compute.wants_image(&id);
-            (!is_wanted).then_some(Order::Delete { image: id })
+            let is_needed =
+                volume_status::is_source_in_use(&state.volume, &id) || state.compute.wants_image(&id);
+            (!is_needed).then_some(ImageJob::Delete { image: id })
         }
         Some(Writer::Client { ticket }) => (now.since(image.since) >= UPLOAD_BEGINS)
-            .then(|| Order::Watch { image: id, ticket: ticket.clone() }),
+            .then(|| ImageJob::Watch { image: id, ticket: ticket.clone() }),
         Some(Writer::Copy { volume }) => Some(match state.volume.location(volume) {
-            Some(volume) => Order::Copy { image: id, volume },
+            Some(volume) => ImageJob::Copy { image: id, volume },
             // The volume was deleted by force, so the image can never be made.
-            None => Order::Delete { image: id },
+            None => ImageJob::Delete { image: id },
         }),
         Some(Writer::Disk { .. }) if state.compute.delays_image(&id) => None,
         Some(Writer::Disk { disk }) => {
             // A server holds its host until its image is whole. Nova's images of disks in Ceph have no
             // checksums either, and an earlier release would show empty ones.
             let needs_checksums = !state.compute.is_shelving_to(&id) || state.level() < CloudLevel::V4;
-            Some(Order::Disk { image: id, disk: disk.clone(), needs_checksums })
+            Some(ImageJob::Disk { image: id, disk: disk.clone(), needs_checksums })
         }
-        Some(Writer::Snapshots { snapshots }) => crate::of_servers::order(state, id, snapshots),
+        Some(Writer::Snapshots { snapshots }) => crate::of_servers::desired_job(state, id, snapshots),
         Some(Writer::Download { uri }) => {
             let (format, project) = (image.file_format().to_owned(), image.owner.clone());
-            Some(Order::Download { image: id, uri: uri.clone(), format, project })
+            Some(ImageJob::Download { image: id, uri: uri.clone(), format, project })
         }
         None => None,
     }
@@ -48,24 +49,24 @@ fn order(state: &State, image: &Image, now: When) -> Option<Order> {
 /// See [`cloud_state::Service::jobs`].
 pub fn jobs(state: &State, now: Utime, _: &Changes) -> JobUpdate {
     let job = |i: &Image| {
-        let order = order(state, i, now.into())?;
-        Some(Job { key: format!("image/{}", i.id), order: jobs::Order::Image(order) })
+        let spec = desired_job(state, i, now.into())?;
+        Some(Job { key: format!("image/{}", i.id), spec: jobs::JobSpec::Image(spec) })
     };
     JobUpdate::All(state.image.images.by(ImagesBy::Busy).filter_map(job).collect())
 }
 
 /// See [`cloud_state::Service::finished`].
-pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
-    let jobs::Order::Image(done) = &job.order else { return };
-    let (Order::Watch { image: id, .. }
-    | Order::Copy { image: id, .. }
-    | Order::Disk { image: id, .. }
-    | Order::Empty { image: id }
-    | Order::Download { image: id, .. }
-    | Order::Delete { image: id }) = done;
-    let now = When::from(now);
+pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
+    let jobs::JobSpec::Image(done) = &job.spec else { return };
+    let (ImageJob::Watch { image: id, .. }
+    | ImageJob::Copy { image: id, .. }
+    | ImageJob::Disk { image: id, .. }
+    | ImageJob::Empty { image: id }
+    | ImageJob::Download { image: id, .. }
+    | ImageJob::Delete { image: id }) = done;
+    let now = Timestamp::from(now);
     let Some(mut image) = state.image.images.get(id).cloned() else { return };
-    if order(state, &image, now).as_ref() != Some(done) {
+    if desired_job(state, &image, now).as_ref() != Some(done) {
         return;
     }
     let volume = match &image.writer {
@@ -73,57 +74,59 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
         _ => String::new(),
     };
     match (done, outcome) {
-        (Order::Delete { .. }, Outcome::Done) => {
+        (ImageJob::Delete { .. }, JobOutcome::Done) => {
             state.image.members.remove_all(|m| m.image == image.id);
             state.image.images.remove(&image.id);
             return;
         }
-        (Order::Watch { .. }, Outcome::Done) => {
+        (ImageJob::Watch { .. }, JobOutcome::Done) => {
             (image.status, image.writer, image.updated) = (Status::Queued, None, now);
             image.why = Some("The upload broke off.".into());
         }
-        (Order::Copy { .. }, Outcome::Stored(content)) => {
+        (ImageJob::Copy { .. }, JobOutcome::Stored(content)) => {
             volume_status::copied(&mut state.volume, now, &volume, None);
             stored(&mut image, content, now);
         }
-        (Order::Copy { .. }, Outcome::Failed { why, again })
-            if !again || now.since(image.since) > COPY_PATIENCE =>
+        (ImageJob::Copy { .. }, JobOutcome::Failed { why, again })
+            if !again || now.since(image.since) > COPY_TIMEOUT =>
         {
             volume_status::copied(&mut state.volume, now, &volume, Some(why));
             (image.status, image.writer, image.since) = (Status::Deleted, None, now);
         }
-        (Order::Disk { .. } | Order::Empty { .. }, Outcome::Stored(content)) => {
+        (ImageJob::Disk { .. } | ImageJob::Empty { .. }, JobOutcome::Stored(content)) => {
             stored(&mut image, content, now)
         }
-        (Order::Disk { .. } | Order::Empty { .. }, Outcome::Failed { why, again })
-            if !again || now.since(image.since) > COPY_PATIENCE =>
+        (ImageJob::Disk { .. } | ImageJob::Empty { .. }, JobOutcome::Failed { why, again })
+            if !again || now.since(image.since) > COPY_TIMEOUT =>
         {
             (image.status, image.writer, image.since) = (Status::Deleted, None, now);
             image.why = Some(why.clone());
         }
-        (Order::Download { .. }, Outcome::Stored(content)) => {
+        (ImageJob::Download { .. }, JobOutcome::Stored(content)) => {
             stored(&mut image, content, now);
             end_import(&mut image, None, now);
         }
-        (Order::Download { .. }, Outcome::Failed { why, again })
-            if !again || now.since(image.since) > COPY_PATIENCE =>
+        (ImageJob::Download { .. }, JobOutcome::Failed { why, again })
+            if !again || now.since(image.since) > COPY_TIMEOUT =>
         {
             (image.status, image.writer, image.why, image.updated) = (Status::Queued, None, None, now);
             end_import(&mut image, Some(why.clone()), now);
         }
-        (_, Outcome::Failed { why, .. }) if image.why.as_ref() != Some(why) => image.why = Some(why.clone()),
+        (_, JobOutcome::Failed { why, .. }) if image.why.as_ref() != Some(why) => {
+            image.why = Some(why.clone())
+        }
         _ => return,
     }
     state.image.images.put(image);
 }
 
-fn end_import(image: &mut Image, failure: Option<String>, now: When) {
+fn end_import(image: &mut Image, failure: Option<String>, now: Timestamp) {
     if let Some(import) = &mut image.import {
         (import.ended, import.failure) = (Some(now), failure);
     }
 }
 
-fn stored(image: &mut Image, content: &Content, now: When) {
+fn stored(image: &mut Image, content: &Content, now: Timestamp) {
     image.content = Some(content.clone());
     (image.status, image.writer, image.why, image.updated) = (Status::Active, None, None, now);
 }

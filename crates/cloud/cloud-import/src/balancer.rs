@@ -121,7 +121,7 @@ pub fn balancer(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 }
 
 /// True for a balancer that has come and is enabled, although security groups guard the source's.
-pub fn is_open_only_here(state: &State, r: Record<'_>) -> bool {
+pub fn is_more_open_than_source(state: &State, r: Record<'_>) -> bool {
     let is_up = state.balancer.balancers.get(r.str("id")).is_some_and(|balancer| balancer.is_up);
     is_up && !r.texts("vip_sg_ids").is_empty()
 }

@@ -124,7 +124,7 @@ pub fn dry_run(
     Query(query): Query<DryRun>,
     batch: Batch,
 ) -> Result<Success<Outcome>, Halt> {
-    let (mut held, id) = (ctx.here.dry_run.borrow_mut(), ctx.param("id"));
+    let (mut held, id) = (ctx.local.dry_run.borrow_mut(), ctx.param("id"));
     if query.first {
         *held = Some((id.to_owned(), state.clone()));
     }
@@ -135,6 +135,6 @@ pub fn dry_run(
 
 /// `DELETE /dry-runs/{id}`.
 pub fn forget(ctx: &Ctx<'_>, _: &State) -> Result<NoContent, Halt> {
-    ctx.here.dry_run.borrow_mut().take_if(|(id, _)| id == ctx.param("id"));
+    ctx.local.dry_run.borrow_mut().take_if(|(id, _)| id == ctx.param("id"));
     Ok(NoContent::EMPTY)
 }

@@ -89,9 +89,9 @@ pub fn key_pair(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 }
 
 /// The source's number, unless this cloud may have given it already.
-fn number(all: &mut Tables, of: &str, wanted: Option<u32>) -> u32 {
+fn number(all: &mut Tables, of: &str, preferred: Option<u32>) -> u32 {
     let last = all.numbers.get(of).map_or(0, |number| number.last);
-    match wanted.filter(|wanted| (last + 1..=u32::MAX / 2).contains(wanted)) {
+    match preferred.filter(|preferred| (last + 1..=u32::MAX / 2).contains(preferred)) {
         Some(last) => {
             all.numbers.put(Number { of: of.to_owned(), last });
             last
@@ -132,7 +132,7 @@ pub fn server_group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault>
     let row = Group {
         id: r.uuid("id")?,
         name: r.text("name"),
-        policy: r.word("policy", |word| POLICIES.contains(&word).then(|| word.to_owned()))?,
+        policy: r.choice("policy", |name| POLICIES.contains(&name).then(|| name.to_owned()))?,
         most: r.at("rules").optional("max_server_per_host")?,
         project: r.text("project_id"),
         user: r.text("user_id"),
@@ -206,9 +206,9 @@ fn nics(state: &mut State, r: Record<'_>, s: &Server) -> Result<Vec<Nic>, Fault>
     if let Some(mac) = macs.iter().find(|mac| ports.iter().all(|port| !port.mac.eq_ignore_ascii_case(mac))) {
         return refuse(format!("Its port with the address {mac:.17} has not come."));
     }
-    let place =
+    let position =
         |port: &Port| macs.iter().position(|mac| port.mac.eq_ignore_ascii_case(mac)).unwrap_or(usize::MAX);
-    ports.sort_by_key(|port| (place(port), port.meta.created));
+    ports.sort_by_key(|port| (position(port), port.meta.created));
     let nic = |port: Port| {
         let nic = Nic { port: port.id.clone(), tag: None, plug: Plug::There };
         // No API tells which ports Nova has made. Those have no name, and are no older than their server.
@@ -291,9 +291,10 @@ pub fn check_server_is_absent(state: &State, server: &str) -> Result<(), Fault> 
 /// Refuses a server that has come before, if it has other volumes now. It may be another guest with that id.
 pub fn check_same_volumes(state: &State, r: Record<'_>) -> Result<(), Fault> {
     let Some(server) = state.compute.servers.get(r.str("id")) else { return Ok(()) };
-    let here: BTreeSet<&str> = server.volumes().collect();
-    let there: BTreeSet<&str> = r.list("os-extended-volumes:volumes_attached").map(|v| v.str("id")).collect();
-    if here == there {
+    let attached: BTreeSet<&str> = server.volumes().collect();
+    let at_source: BTreeSet<&str> =
+        r.list("os-extended-volumes:volumes_attached").map(|v| v.str("id")).collect();
+    if attached == at_source {
         return Ok(());
     }
     refuse(format!(

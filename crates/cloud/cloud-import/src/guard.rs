@@ -5,7 +5,7 @@
 
 use cloud_api::import::Kind;
 use cloud_state::State;
-use cloud_state::compute::{DiskOrder, Imported, Server, Source, Step, VmState};
+use cloud_state::compute::{DiskJob, Imported, Server, Source, Step, VmState};
 use cloud_state::image::{self, Image};
 use cloud_state::table::{Row, Table};
 use cloud_state::volume::{Backup, CopyStatus, Snapshot, Volume};
@@ -22,9 +22,9 @@ fn blamed<R: Row>(
 /// True for a task that changes more of a server's images than its guest would.
 fn rewrites_disks(s: &Server) -> bool {
     let rewrites = |step: &Step| match step {
-        Step::Disks(DiskOrder::Make(disks)) => disks.iter().any(|new| !new.name.ends_with(".rescue")),
-        Step::Disks(DiskOrder::Remove(names)) => names.iter().any(|name| !name.ends_with(".rescue")),
-        Step::Disks(DiskOrder::Grow { .. } | DiskOrder::GoBack { .. }) => true,
+        Step::Disks(DiskJob::Make(disks)) => disks.iter().any(|new| !new.name.ends_with(".rescue")),
+        Step::Disks(DiskJob::Remove(names)) => names.iter().any(|name| !name.ends_with(".rescue")),
+        Step::Disks(DiskJob::Grow { .. } | DiskJob::GoBack { .. }) => true,
         Step::Reimage(_) | Step::Rotate { .. } => true,
         _ => false,
     };

@@ -37,7 +37,7 @@ fn unit(state: &State, kind: Kind, imported: &Imported) -> Option<Unit> {
         ),
         _ => {
             let s = state.compute.servers.get(id)?;
-            let reason = s.task.as_ref().and_then(|task| task.trouble.clone());
+            let reason = s.task.as_ref().and_then(|task| task.last_error.clone());
             let is_busy = s.task.as_ref().is_some_and(|task| !task.late);
             (&s.name, is_busy, reason.or_else(|| Some(s.fault.as_ref()?.message.clone())))
         }
@@ -147,7 +147,7 @@ fn turn(ctx: &Ctx<'_>, state: &mut State, ids: Vec<String>, is_waiting: bool) ->
             }
         }
     }
-    cloud_network::place(state);
+    cloud_network::schedule(state);
     outcome
 }
 
@@ -217,7 +217,7 @@ pub fn commit(_: &Ctx<'_>, state: &mut State, body: Commit) -> Result<Success<Co
         );
     }
     state.network.withheld.remove_all(|_| true);
-    cloud_network::place(state);
+    cloud_network::schedule(state);
     let imported = &mut state.compute.imported;
     for key in imported.iter().take(COMMIT_MAX).map(Row::key).collect::<Vec<_>>() {
         imported.remove(&key);

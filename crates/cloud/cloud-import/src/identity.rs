@@ -4,15 +4,15 @@ use crate::hashes;
 use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::compute::{KeyPair, ServersBy};
 use cloud_state::identity::{
-    AccessRule, Actor, Assignment, Credential, Endpoint, Extra, Group, GroupsBy, IMPORTED_HASH, Implied,
-    LOGIN_METHODS, Membership, PasswordState, Place, Project, ProjectsBy, Region, Role, RolesBy, Secret,
-    Tables, Trust, User, UserCredential, UsersBy,
+    AccessRule, Actor, Assignment, AssignmentTarget, Credential, Endpoint, Extra, Group, GroupsBy,
+    IMPORTED_HASH, Implied, LOGIN_METHODS, Membership, PasswordState, Project, ProjectsBy, Region, Role,
+    RolesBy, Secret, Tables, Trust, User, UserCredential, UsersBy,
 };
 use cloud_state::image::ImagesBy;
 use cloud_state::network::{self, NetworksBy, PortsBy, RoutersBy, RulesBy};
 use cloud_state::table::{Row, Table};
 use cloud_state::vault::mac;
-use cloud_state::{State, When, uuid_of};
+use cloud_state::{State, Timestamp, uuid_of};
 use http_core::Fault;
 use serde_json::Value;
 
@@ -43,9 +43,9 @@ fn change_id(all: &mut Tables, old: &str, new: &str) {
     let swap_some = |id: &mut Option<String>| id.as_mut().is_some_and(swap);
     rewrite(&mut all.assignments, |a| {
         let (Actor::User(actor) | Actor::Group(actor)) = &mut a.actor;
-        let is_there = match &mut a.place {
-            Place::Project(id) => swap(id),
-            Place::Domain(_) | Place::System => false,
+        let is_there = match &mut a.target {
+            AssignmentTarget::Project(id) => swap(id),
+            AssignmentTarget::Domain(_) | AssignmentTarget::System => false,
         };
         is_there | swap(actor) | swap(&mut a.role)
     });
@@ -299,14 +299,14 @@ pub fn assignment(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         None => Actor::User(user_of(all, r.at("user"), "id")?),
     };
     let within = |what| need(&all.projects, what, scope.at(what).str("id")).map(|found| found.id.clone());
-    let place = match ["system", "domain"].map(|key| scope.at(key).present()) {
-        [Some(_), _] => Place::System,
-        [_, Some(_)] => Place::Domain(within("domain")?),
-        _ => Place::Project(within("project")?),
+    let target = match ["system", "domain"].map(|key| scope.at(key).present()) {
+        [Some(_), _] => AssignmentTarget::System,
+        [_, Some(_)] => AssignmentTarget::Domain(within("domain")?),
+        _ => AssignmentTarget::Project(within("project")?),
     };
     let role = need(&all.roles, "role", r.at("role").str("id"))?.id.clone();
     let inherited = scope.nonempty("OS-INHERIT:inherited_to").is_some();
-    all.assignments.put(Assignment { actor, place, role, inherited });
+    all.assignments.put(Assignment { actor, target, role, inherited });
     Ok(())
 }
 
@@ -329,7 +329,7 @@ pub fn application_credential(import: &mut Import<'_>, r: Record<'_>) -> Result<
         user,
         project: need(&all.projects, "project", r.str("project_id"))?.id.clone(),
         roles: r.each("roles", |role| Ok(need(&all.roles, "role", role.str("id"))?.id.clone()))?,
-        expires: r.time("expires_at")?.map(When::as_micros),
+        expires: r.time("expires_at")?.map(Timestamp::as_micros),
         unrestricted: Some(r.flag("unrestricted", false)),
         access_rules: (!rules.is_empty()).then(|| rules.iter().map(|rule| rule.id.clone()).collect()),
         secret: Secret::Chosen(hash),

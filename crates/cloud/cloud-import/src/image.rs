@@ -2,7 +2,7 @@
 
 use crate::compute::note_machine_type;
 use crate::record::{Import, Record, check_new, need, refuse};
-use cloud_state::image::{Consent, Content, Image, Member, Status, Visibility};
+use cloud_state::image::{Content, Image, Member, MemberStatus, Status, Visibility};
 use http_core::Fault;
 
 const FIELDS: &str = "id owner name status visibility disk_format container_format protected os_hidden min_disk \
@@ -44,7 +44,7 @@ pub fn image(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         owner: r.text("owner"),
         name: r.nullable("name"),
         status,
-        visibility: r.word("visibility", Visibility::parse)?,
+        visibility: r.choice("visibility", Visibility::parse)?,
         disk_format: r.nullable("disk_format"),
         container_format: r.nullable("container_format"),
         protected: r.flag("protected", false),
@@ -71,7 +71,7 @@ pub fn member(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     all.members.put(Member {
         image: need(&all.images, "image", r.str("image_id"))?.id.clone(),
         project: r.id("member_id")?,
-        status: r.word("status", Consent::parse)?,
+        status: r.choice("status", MemberStatus::parse)?,
         created,
         updated: r.time("updated_at")?.unwrap_or(created),
     });

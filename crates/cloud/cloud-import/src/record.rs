@@ -7,7 +7,7 @@
 use cloud_api::is_uuid;
 use cloud_state::network::Meta;
 use cloud_state::table::{Row, Table};
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use http_core::Fault;
 use serde_json::{Map, Value};
 use std::cell::RefCell;
@@ -153,16 +153,16 @@ impl<'a> Record<'a> {
         Ok(self.optional(key)?.unwrap_or_default())
     }
 
-    pub fn word<T>(self, key: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, Fault> {
+    pub fn choice<T>(self, key: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, Fault> {
         parse(self.str(key)).ok_or_else(|| self.wrong(key))
     }
 
-    pub fn time(self, key: &str) -> Result<Option<When>, Fault> {
-        let parse = |_| self.word(key, http_core::time::parse).map(When::from);
+    pub fn time(self, key: &str) -> Result<Option<Timestamp>, Fault> {
+        let parse = |_| self.choice(key, http_core::time::parse).map(Timestamp::from);
         self.nonempty(key).map(parse).transpose()
     }
 
-    pub fn created(self) -> Result<When, Fault> {
+    pub fn created(self) -> Result<Timestamp, Fault> {
         Ok(self.time("created_at")?.unwrap_or_default())
     }
 

@@ -4,8 +4,8 @@ use crate::compute::{check_server_is_absent, note_machine_type};
 use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_state::State;
 use cloud_state::volume::{
-    Attachment, Backup, Bond, CopyStatus, Placement, Qos, Quota, Sharing, Snapshot, Status, TypesBy, Volume,
-    VolumeType, VolumesBy,
+    Attachment, AttachmentStatus, Backup, CopyStatus, Placement, Qos, Quota, Sharing, Snapshot, Status,
+    TypesBy, Volume, VolumeType, VolumesBy,
 };
 use http_core::Fault;
 
@@ -138,11 +138,11 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     if let Some(other) = is_foreign.then(|| all.volumes.iter().find(has_it)).flatten() {
         return refuse(format!("Its image is that of volume {}.", other.id));
     }
-    let kind = all
+    let volume_type = all
         .types
         .get(r.str("volume_type"))
         .or_else(|| all.types.by(TypesBy::Name(r.str("volume_type"))).next());
-    let kind = kind
+    let volume_type = volume_type
         .map_or_else(|| refuse(format!("Its type {:.64} has not come.", r.str("volume_type"))), Ok)?
         .id
         .clone();
@@ -160,7 +160,7 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         task: None,
         since: created,
         why: None,
-        kind,
+        volume_type_id: volume_type,
         placement,
         snapshot: r.nonempty("snapshot_id"),
         source: r.nonempty("source_volid"),
@@ -186,7 +186,7 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             server,
             host: a.nullable("host_name"),
             device: a.nullable("device"),
-            status: Bond::Attached,
+            status: AttachmentStatus::Attached,
             mode: Some(if row.is_read_only() { "ro" } else { "rw" }.to_owned()),
             attached,
             created: attached.unwrap_or(created),
@@ -217,7 +217,7 @@ pub fn snapshot(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         name: r.nullable("name"),
         description: r.nullable("description"),
         size: r.parse::<u32>("size")?.into(),
-        kind: volume.kind.clone(),
+        volume_type_id: volume.volume_type_id.clone(),
         status: CopyStatus::Available,
         since: created,
         why: None,

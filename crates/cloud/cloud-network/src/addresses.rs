@@ -60,23 +60,23 @@ pub fn whole_range(net: &IpNet, gateway: Option<IpAddr>) -> Vec<Range> {
 
 /// A free address of a subnet, the first one behind a random one: an address that was given back is seldom
 /// given out again at once.
-pub fn free(all: &Tables, subnet: &Subnet, dice: u64) -> Option<IpAddr> {
+pub fn free(all: &Tables, subnet: &Subnet, random: u64) -> Option<IpAddr> {
     let total = subnet.ranges.iter().fold(0_u128, |n, r| n.saturating_add(r.count()));
     if total == 0 {
         return None;
     }
-    let mut at = u128::from(dice) % total;
+    let mut at = u128::from(random) % total;
     // (Among one more than are taken, one is free.)
     let retired = all.retired_ports.totals(RetiredPortsBy::Subnet(&subnet.id)).count;
     let taken = (all.ports.totals(PortsBy::Subnet(&subnet.id)).count + retired) as u128;
     for _ in 0..total.min(taken + 1) {
         let mut rest = at;
         let range = subnet.ranges.iter().find(|r| {
-            let is_here = rest < r.count();
-            if !is_here {
+            let is_in_range = rest < r.count();
+            if !is_in_range {
                 rest -= r.count();
             }
-            is_here
+            is_in_range
         })?;
         let a = address(range.start, number(range.start) + rest);
         if !is_taken(all, &subnet.network, a) {

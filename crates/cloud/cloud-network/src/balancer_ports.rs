@@ -2,9 +2,9 @@
 //!
 //! They take security groups. As with Octavia's amphorae, those do not filter the listeners' traffic.
 
-use crate::eye::Eye;
 use crate::input::fault;
-use crate::ports::{self, Taker, Wish, allocate};
+use crate::ports::{self, IpOwner, IpRequest, allocate};
+use crate::visibility::Visibility;
 use crate::{networks, quotas, subnets};
 use cloud_state::balancer::{PORT_OWNER, PlacementsBy};
 use cloud_state::network::{Port, RetiredPort, Subnet, SubnetsBy};
@@ -20,13 +20,13 @@ pub fn find_subnet(
     (network, subnet): (Option<&str>, Option<&str>),
     address: Option<IpAddr>,
 ) -> Result<Subnet, Fault> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
     let found = match (network, subnet) {
         (_, Some(id)) => {
-            Some(subnets::find(all, &eye, id)?).filter(|s| network.is_none_or(|n| n == s.network))
+            Some(subnets::find(all, &visibility, id)?).filter(|s| network.is_none_or(|n| n == s.network))
         }
         (network, None) => {
-            let network = networks::find(all, &eye, network.unwrap_or_default())?;
+            let network = networks::find(all, &visibility, network.unwrap_or_default())?;
             let fits = |s: &&Subnet| address.is_none_or(|address| s.cidr.contains(&address));
             all.subnets.by(SubnetsBy::Network(&network.id)).filter(fits).min_by_key(|s| s.is_v6())
         }
@@ -42,19 +42,19 @@ pub fn create(
     subnet: &Subnet,
     address: Option<IpAddr>,
 ) -> Result<Port, Fault> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let network = networks::find(all, &eye, &subnet.network)?;
-    if !eye.owns(&network.project) && !eye.shares(all, network) {
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let network = networks::find(all, &visibility, &subnet.network)?;
+    if !visibility.owns(&network.project) && !visibility.shares(all, network) {
         return Err(Fault::forbidden(format!("The project may have no ports in network {}.", network.id)));
     }
     quotas::check(all, project, "port", 1)?;
     let mut port = ports::new(ctx, all, project, &subnet.network, PORT_OWNER, balancer);
     port.security = network.port_security;
     port.name = format!("octavia-lb-{balancer}");
-    let wish = [Wish { subnet: Some(subnet.id.clone()), address }];
-    ports::check_wishes(all, &eye, &port, wish.iter())?;
-    let to = Taker { network: &subnet.network, owner: PORT_OWNER, mac: &port.mac, has: &[] };
-    port.ips = allocate(ctx, all, to, Some(&wish))?;
+    let ip_request = [IpRequest { subnet: Some(subnet.id.clone()), address }];
+    ports::check_ip_requests(all, &visibility, &port, ip_request.iter())?;
+    let to = IpOwner { network: &subnet.network, owner: PORT_OWNER, mac: &port.mac, has: &[] };
+    port.ips = allocate(ctx, all, to, Some(&ip_request))?;
     port.ips.retain(|fixed| fixed.subnet == subnet.id);
     all.ports.put(port.clone());
     Ok(port)
@@ -67,7 +67,7 @@ pub fn borrow(
     (project, balancer): (&str, &str),
     id: &str,
 ) -> Result<Port, Fault> {
-    let mut port = ports::find(&state.network, &Eye::of(ctx), id)?.clone();
+    let mut port = ports::find(&state.network, &Visibility::of(ctx), id)?.clone();
     if port.project != project {
         return Err(Fault::forbidden(format!("Port {id} belongs to another project.")));
     }

@@ -100,8 +100,9 @@ pub fn create(
         }
         let meets = |d: &&DefaultRule| d.in_default && in_default || d.in_others && in_others;
         if let Some(other) = rules.iter().filter(meets).find(|d| rule_match::is_duplicate(&d.rule, &rule)) {
-            let says = format!("Default Security group rule already exists. Rule id is {}.", other.rule.id);
-            return Err(fault(409, "DefaultSecurityGroupRuleExists", says));
+            let message =
+                format!("Default Security group rule already exists. Rule id is {}.", other.rule.id);
+            return Err(fault(409, "DefaultSecurityGroupRuleExists", message));
         }
         if rules.len() >= RULES_MAX {
             return Err(fault(409, "OverQuota", format!("There can be at most {RULES_MAX} default rules.")));

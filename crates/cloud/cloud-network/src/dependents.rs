@@ -8,7 +8,7 @@ use crate::addresses::overlap;
 use crate::input::{bad_of, fault};
 use crate::subports;
 use cloud_state::network::{
-    FloatingBy, ForwardingsBy, INTERFACE, Network, Port, PortsBy, Router, Subnet, Tables, Way,
+    FloatingBy, ForwardingsBy, INTERFACE, Network, Port, PortsBy, Router, StaticRoute, Subnet, Tables,
 };
 use core::net::IpAddr;
 use http_core::Fault;
@@ -88,31 +88,32 @@ fn check_subnets(all: &Tables, router: &Router) -> Result<(), Fault> {
 }
 
 /// Routes of one router: Kubernetes has one for each node.
-const WAYS_MAX: usize = 5000;
+const ROUTES_MAX: usize = 5000;
 
 /// Each next hop must be a neighbour, and not the router itself.
-pub fn check_ways(all: &Tables, r: &Router, ways: &[Way]) -> Result<(), Fault> {
-    if ways.len() > WAYS_MAX {
-        return Err(fault(400, "RoutesExhausted", format!("A router has at most {WAYS_MAX} routes.")));
+pub fn check_extra_routes(all: &Tables, r: &Router, routes: &[StaticRoute]) -> Result<(), Fault> {
+    if routes.len() > ROUTES_MAX {
+        return Err(fault(400, "RoutesExhausted", format!("A router has at most {ROUTES_MAX} routes.")));
     }
     let own: Vec<&Port> = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).collect();
     let subnets = connected_subnets(all, r);
-    for way in ways {
-        let why = if !subnets.iter().any(|s| s.cidr.contains(&way.nexthop)) {
+    for route in routes {
+        let why = if !subnets.iter().any(|s| s.cidr.contains(&route.nexthop)) {
             "the nexthop is not connected with router"
-        } else if own.iter().flat_map(|p| &p.ips).any(|f| f.address == way.nexthop) {
+        } else if own.iter().flat_map(|p| &p.ips).any(|f| f.address == route.nexthop) {
             "the nexthop is used by router"
         } else {
             continue;
         };
-        let says = format!("Invalid format for routes: {} via {}, {why}", way.destination, way.nexthop);
-        return Err(fault(400, "InvalidRoutes", says));
+        let message =
+            format!("Invalid format for routes: {} via {}, {why}", route.destination, route.nexthop);
+        return Err(fault(400, "InvalidRoutes", message));
     }
     Ok(())
 }
 
 fn check_routes(all: &Tables, router: &Router) -> Result<(), Fault> {
-    check_ways(all, router, &router.ways).map_err(|cause| {
+    check_extra_routes(all, router, &router.routes).map_err(|cause| {
         let message =
             format!("Router {} has a route that this change would break. {}", router.id, cause.message);
         fault(409, "RouterInterfaceInUseByRoute", message)

@@ -23,8 +23,8 @@ pub fn parse_domain(text: &str) -> Result<String, Fault> {
     if text.is_empty() || is_domain && text.len() <= DOMAIN_MAX {
         return Ok(text);
     }
-    let says = format!("'{text}' is not a domain of at most {DOMAIN_MAX} characters that ends with a dot");
-    Err(reason("dns_domain", says))
+    let message = format!("'{text}' is not a domain of at most {DOMAIN_MAX} characters that ends with a dot");
+    Err(reason("dns_domain", message))
 }
 
 /// Checks the `dns_name` of a floating IP: labels that its domain follows.
@@ -46,13 +46,13 @@ pub fn set_name(all: &Tables, p: &mut Port, text: &str) -> Result<(), Fault> {
     let domain = format!(".{}.", all.networks.get(&p.network).map_or(DEFAULT_DOMAIN, domain));
     let label = name.strip_suffix(&domain).unwrap_or(&name);
     if !is_label(label) {
-        let says = format!("'{text}' is not a host name of one label, alone or followed by '{domain}'");
-        return Err(reason("dns_name", says));
+        let message = format!("'{text}' is not a host name of one label, alone or followed by '{domain}'");
+        return Err(reason("dns_name", message));
     }
     // In a shared network, one project must not draw the traffic of another's name.
     if all.ports.by(PortsBy::Hostname(&p.network, label)).any(|other| other.project != p.project) {
-        let says = format!("Another project has the name {label} in network {}.", p.network);
-        return Err(fault(409, "DuplicateRecordSet", says));
+        let message = format!("Another project has the name {label} in network {}.", p.network);
+        return Err(fault(409, "DuplicateRecordSet", message));
     }
     p.dns_name = name;
     Ok(())

@@ -12,10 +12,10 @@ use types::Utime;
 const NOT_FILTERS: &[&str] = &["fields", "limit", "marker", "page_reverse", "sort_key", "sort_dir"];
 
 /// One value of a filter, converted to the type of its attribute.
-enum Wanted {
+enum FilterValue {
     Text(String),
     /// Text whose case does not count.
-    Word(String),
+    CaseInsensitive(String),
     Substring(String),
     Bool(bool),
     Number(u64),
@@ -29,8 +29,8 @@ fn prefix(text: &str) -> Option<IpNet> {
     text.parse().ok().or_else(|| text.parse::<core::net::IpAddr>().ok().map(IpNet::from))
 }
 
-impl Wanted {
-    fn parse(key: &str, text: String) -> Result<Wanted, Fault> {
+impl FilterValue {
+    fn parse(key: &str, text: String) -> Result<FilterValue, Fault> {
         Ok(match key {
             "admin_state_up"
             | "alive"
@@ -42,51 +42,51 @@ impl Wanted {
             | "port_security_enabled"
             | "router:external"
             | "shared"
-            | "stateful" => Wanted::Bool(boolean(key, &text)?),
-            "changed_since" => Wanted::Since(timestamp(key, &text)?),
-            _ if is_null(&text) => Wanted::Text(text),
+            | "stateful" => FilterValue::Bool(boolean(key, &text)?),
+            "changed_since" => FilterValue::Since(timestamp(key, &text)?),
+            _ if is_null(&text) => FilterValue::Text(text),
             "default_quota"
             | "ip_version"
             | "mtu"
             | "port_range_max"
             | "port_range_min"
             | "provider:segmentation_id"
-            | "revision_number" => Wanted::Number(unsigned(key, &text)?),
-            "created_at" | "updated_at" => Wanted::Time(timestamp(key, &text)?),
-            "mac_address" => Wanted::Word(text.replace('-', ":")),
-            "ethertype" | "protocol" => Wanted::Word(text),
-            "ip_address_substr" => Wanted::Substring(text),
+            | "revision_number" => FilterValue::Number(unsigned(key, &text)?),
+            "created_at" | "updated_at" => FilterValue::Time(timestamp(key, &text)?),
+            "mac_address" => FilterValue::CaseInsensitive(text.replace('-', ":")),
+            "ethertype" | "protocol" => FilterValue::CaseInsensitive(text),
+            "ip_address_substr" => FilterValue::Substring(text),
             "cidr"
             | "fixed_ip_address"
             | "floating_ip_address"
             | "gateway_ip"
             | "ip_address"
             | "normalized_cidr"
-            | "remote_ip_prefix" => prefix(&text).map_or(Wanted::Text(text), Wanted::Prefix),
-            _ => Wanted::Text(text),
+            | "remote_ip_prefix" => prefix(&text).map_or(FilterValue::Text(text), FilterValue::Prefix),
+            _ => FilterValue::Text(text),
         })
     }
 
     fn matches(&self, value: &Value) -> bool {
         match (self, value) {
             (_, Value::Array(all)) => all.iter().any(|v| self.matches(v)),
-            (Wanted::Bool(wanted), Value::Bool(have)) => wanted == have,
-            (Wanted::Number(wanted), Value::Number(have)) => have.as_u64() == Some(*wanted),
-            (Wanted::Text(wanted), Value::Null) => is_null(wanted),
-            (Wanted::Text(wanted), Value::Number(have)) => *wanted == have.to_string(),
-            (Wanted::Text(wanted), Value::Bool(have)) => parse_bool(wanted) == Some(*have),
-            (Wanted::Text(wanted), Value::String(have)) => wanted == have,
+            (FilterValue::Bool(wanted), Value::Bool(have)) => wanted == have,
+            (FilterValue::Number(wanted), Value::Number(have)) => have.as_u64() == Some(*wanted),
+            (FilterValue::Text(wanted), Value::Null) => is_null(wanted),
+            (FilterValue::Text(wanted), Value::Number(have)) => *wanted == have.to_string(),
+            (FilterValue::Text(wanted), Value::Bool(have)) => parse_bool(wanted) == Some(*have),
+            (FilterValue::Text(wanted), Value::String(have)) => wanted == have,
             // `allowed_address_pairs=ip_address=10.0.0.1`
-            (Wanted::Text(wanted), Value::Object(have)) => {
+            (FilterValue::Text(wanted), Value::Object(have)) => {
                 wanted.split_once('=').is_some_and(|(key, text)| {
-                    have.get(key).is_some_and(|v| Wanted::Text(text.to_owned()).matches(v))
+                    have.get(key).is_some_and(|v| FilterValue::Text(text.to_owned()).matches(v))
                 })
             }
-            (Wanted::Word(wanted), Value::String(have)) => wanted.eq_ignore_ascii_case(have),
-            (Wanted::Substring(wanted), Value::String(have)) => have.contains(wanted),
-            (Wanted::Prefix(wanted), Value::String(have)) => prefix(have) == Some(*wanted),
-            (Wanted::Time(wanted), Value::String(have)) => time::parse(have) == Some(*wanted),
-            (Wanted::Since(wanted), Value::String(have)) => {
+            (FilterValue::CaseInsensitive(wanted), Value::String(have)) => wanted.eq_ignore_ascii_case(have),
+            (FilterValue::Substring(wanted), Value::String(have)) => have.contains(wanted),
+            (FilterValue::Prefix(wanted), Value::String(have)) => prefix(have) == Some(*wanted),
+            (FilterValue::Time(wanted), Value::String(have)) => time::parse(have) == Some(*wanted),
+            (FilterValue::Since(wanted), Value::String(have)) => {
                 time::parse(have).is_some_and(|t| t.sec >= wanted.sec)
             }
             _ => false,
@@ -100,9 +100,9 @@ fn is_null(text: &str) -> bool {
 
 /// All filters of a request.
 pub struct Filters {
-    attributes: BTreeMap<String, Vec<Wanted>>,
+    attributes: BTreeMap<String, Vec<FilterValue>>,
     /// By the keys inside of `fixed_ips=ip_address=10.0.0.1`. Each may match another address of the port.
-    fixed_ips: BTreeMap<String, Vec<Wanted>>,
+    fixed_ips: BTreeMap<String, Vec<FilterValue>>,
     tags: TagFilter,
 }
 
@@ -135,13 +135,13 @@ impl Filters {
                 }
                 (key, _) => (&mut all.attributes, key, text.as_str()),
             };
-            filters.entry(key.to_owned()).or_default().push(Wanted::parse(key, text.to_owned())?);
+            filters.entry(key.to_owned()).or_default().push(FilterValue::parse(key, text.to_owned())?);
         }
         Ok(all)
     }
 
     pub fn matches(&self, item: &Value) -> bool {
-        let has = |object: &Value, key: &str, values: &[Wanted]| {
+        let has = |object: &Value, key: &str, values: &[FilterValue]| {
             object.get(attribute(key)).is_some_and(|have| values.iter().any(|v| v.matches(have)))
         };
         let list = |name: &str| item[name].as_array().into_iter().flatten();

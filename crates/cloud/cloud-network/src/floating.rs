@@ -1,12 +1,12 @@
 //! Floating addresses: an address of an external network that leads to a port behind a router.
 
 use crate::addresses::is_taken;
-use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, bad_of, fault};
 use crate::lists::{self, Listing, Shown};
-use crate::ports::{self, Taker, Wish, allocate};
+use crate::ports::{self, IpOwner, IpRequest, allocate};
 use crate::standard::{Creation, create_all, standard};
+use crate::visibility::Visibility;
 use crate::{dns, forwarding, networks, quotas};
 use cloud_api::network::ports::Status;
 use cloud_api::network::{Create, Resource, Update, floating as api};
@@ -22,8 +22,8 @@ use http_core::Fault;
 
 const OWNER: &str = "network:floatingip";
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Floating, Fault> {
-    let found = all.floating.get(id).filter(|f| eye.floating(f));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Floating, Fault> {
+    let found = all.floating.get(id).filter(|f| visibility.floating(f));
     found.ok_or_else(|| fault(404, "FloatingIPNotFound", format!("Floating IP {id} could not be found")))
 }
 
@@ -70,31 +70,31 @@ fn json(all: &Tables, f: &Floating) -> Json {
 
 /// `GET /v2.0/floatingips`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::FloatingIp> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let rows = eye.select(&all.floating, [FloatingBy::Project(eye.project())]);
-    lists::of_rows(ctx, &["subnet_id"], &rows, |f| eye.floating(f).then(|| json(all, f)))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let rows = visibility.select(&all.floating, [FloatingBy::Project(visibility.project())]);
+    lists::of_rows(ctx, &["subnet_id"], &rows, |f| visibility.floating(f).then(|| json(all, f)))
 }
 /// `GET /v2.0/floatingips/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::FloatingIp> {
     let all = &state.network;
-    lists::show(ctx, json(all, find(all, &Eye::of(ctx), ctx.param("id"))?))
+    lists::show(ctx, json(all, find(all, &Visibility::of(ctx), ctx.param("id"))?))
 }
 
 /// The port that an address shall lead to, and the way there.
 pub fn target(
     all: &Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     of: &Floating,
     port: &str,
     fixed: Option<IpAddr>,
 ) -> Result<Target, Fault> {
-    let port = ports::find(all, eye, port)?;
-    if port.project != of.project && !eye.is_admin {
-        let says = format!(
+    let port = ports::find(all, visibility, port)?;
+    if port.project != of.project && !visibility.is_admin {
+        let message = format!(
             "Port {} is associated with a different tenant than Floating IP {} and therefore cannot be bound.",
             port.id, of.id
         );
-        return Err(bad_of("floatingip", says));
+        return Err(bad_of("floatingip", message));
     }
     let has = port.ips.iter().filter(|f| f.address.is_ipv4() && fixed.is_none_or(|a| a == f.address));
     let has: Vec<_> = has.collect();
@@ -105,40 +105,40 @@ pub fn target(
             return Err(bad_of("floatingip", format!("Port {} does not have {what}.", port.id)));
         }
         _ => {
-            let says = format!(
+            let message = format!(
                 "Port {} has multiple fixed IPv4 addresses.  Must provide a specific IPv4 address when assigning a floating IP",
                 port.id
             );
-            return Err(bad_of("floatingip", says));
+            return Err(bad_of("floatingip", message));
         }
     };
     let others =
         all.floating.by(FloatingBy::Port(&port.id)).filter(|o| o.id != of.id && o.network == of.network);
     if others.filter_map(|o| o.target.as_ref()).any(|t| t.fixed == ip.address) {
-        let says = format!(
+        let message = format!(
             "Cannot associate floating IP {} ({}) with port {} using fixed IP {}, as that fixed IP already has a floating IP on external network {}.",
             of.address, of.id, port.id, ip.address, of.network
         );
-        return Err(fault(409, "FloatingIPPortAlreadyAssociated", says));
+        return Err(fault(409, "FloatingIPPortAlreadyAssociated", message));
     }
-    let mut legs = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == INTERFACE);
+    let mut interfaces = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == INTERFACE);
     let leads_out = |id: &str| {
         all.routers.get(id).and_then(|r| r.gateway.as_ref()).is_some_and(|g| g.network == of.network)
     };
-    let router = legs.find(|p| leads_out(&p.device)).map(|p| p.device.clone());
+    let router = interfaces.find(|p| leads_out(&p.device)).map(|p| p.device.clone());
     let router = router.ok_or_else(|| {
-        let says = format!(
+        let message = format!(
             "External network {} is not reachable from subnet {}.  Therefore, cannot associate Port {} with a Floating IP.",
             of.network, ip.subnet, port.id
         );
-        fault(404, "ExternalGatewayForFloatingIPNotFound", says)
+        fault(404, "ExternalGatewayForFloatingIPNotFound", message)
     })?;
     Ok(Target { port: port.id.clone(), fixed: ip.address, router })
 }
 
 fn set_target(
     all: &Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     of: &mut Floating,
     new: &api::FloatingIpSettings,
 ) -> Result<(), Fault> {
@@ -147,8 +147,8 @@ fn set_target(
         return Err(input::absent("QoS on floating IPs"));
     }
     if port.is_some() && all.forwardings.totals(ForwardingsBy::Floating(&of.id)).count > 0 {
-        let says = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
-        return Err(fault(409, "FipInUseByPortForwarding", says));
+        let message = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
+        return Err(fault(409, "FipInUseByPortForwarding", message));
     }
     of.target = match (port, new.fixed_ip_address.flatten()) {
         (None, Some(_)) => {
@@ -156,7 +156,7 @@ fn set_target(
         }
         // (Stock takes an update without a port as one that takes the port away.)
         (None, None) => None,
-        (Some(port), fixed) => Some(target(all, eye, of, port, fixed)?),
+        (Some(port), fixed) => Some(target(all, visibility, of, port, fixed)?),
     };
     Ok(())
 }
@@ -180,39 +180,39 @@ pub fn create(
     state: &mut State,
     body: Create<api::NewFloatingIp>,
 ) -> Creation<api::FloatingIp> {
-    let eye = Eye::of(ctx);
+    let visibility = Visibility::of(ctx);
     create_all(body, |new| {
-        let wanted = new.floating_ip_address;
-        eye.only_admin("create_floatingip", &[("floating_ip_address", wanted.is_some())])?;
+        let requested = new.floating_ip_address;
+        visibility.only_admin("create_floatingip", &[("floating_ip_address", requested.is_some())])?;
         let id = uuid(&ctx.random());
         set_name(state, &id, &new)?;
 
         let all = &mut state.network;
         let project = input::project(ctx, &new.owner)?;
         quotas::check(all, &project, "floatingip", 1)?;
-        let network = networks::find(all, &eye, &new.floating_network_id)?;
-        if !eye.has_as_external(all, network) {
-            let says = format!("Network {} is not a valid external network.", network.id);
-            return Err(bad_of("floatingip", says));
+        let network = networks::find(all, &visibility, &new.floating_network_id)?;
+        if !visibility.has_as_external(all, network) {
+            let message = format!("Network {} is not a valid external network.", network.id);
+            return Err(bad_of("floatingip", message));
         }
         let network = network.id.clone();
         let mut holder = ports::new(ctx, all, "", &network, OWNER, &id);
-        if let Some(a) = wanted.filter(|a| is_taken(all, &network, *a)) {
-            let says =
+        if let Some(a) = requested.filter(|a| is_taken(all, &network, *a)) {
+            let message =
                 format!("Unable to complete operation for network {network}. The IP address {a} is in use.");
-            return Err(fault(409, "IpAddressInUse", says));
+            return Err(fault(409, "IpAddressInUse", message));
         }
         let v4 = all.subnets.by(SubnetsBy::Network(&network)).filter(|s| !s.is_v6()).map(|s| s.id.clone());
         // (The first subnet that has an address left.)
-        let wishes: Vec<Wish> = match (new.subnet_id, wanted) {
-            (None, None) => v4.map(|s| Wish { subnet: Some(s), address: None }).collect(),
-            (subnet, address) => vec![Wish { subnet, address }],
+        let ip_requests: Vec<IpRequest> = match (new.subnet_id, requested) {
+            (None, None) => v4.map(|s| IpRequest { subnet: Some(s), address: None }).collect(),
+            (subnet, address) => vec![IpRequest { subnet, address }],
         };
-        let to = Taker { network: &network, owner: OWNER, mac: &holder.mac, has: &[] };
+        let to = IpOwner { network: &network, owner: OWNER, mac: &holder.mac, has: &[] };
         let mut result =
             Err(bad_of("floatingip", format!("Network {network} does not contain any IPv4 subnet")));
-        for wish in wishes {
-            result = allocate(ctx, all, to, Some(&[wish]));
+        for ip_request in ip_requests {
+            result = allocate(ctx, all, to, Some(&[ip_request]));
             if result.is_ok() {
                 break;
             }
@@ -228,7 +228,7 @@ pub fn create(
         );
         let mut made =
             Floating { id, project, network, address, holder: holder.id.clone(), target: None, meta };
-        set_target(all, &eye, &mut made, &new.settings)?;
+        set_target(all, &visibility, &mut made, &new.settings)?;
         all.ports.put(holder);
         let rendered = json(all, &made);
         all.floating.put(made);
@@ -241,12 +241,12 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::FloatingIpSettings>>,
 ) -> Shown<api::FloatingIp> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut of = find(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let mut of = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     let has_more = new.port_id.is_some() || new.fixed_ip_address.is_some() || new.qos_policy_id.is_some();
     if has_more || new.description.is_none() {
-        set_target(all, &eye, &mut of, &new)?;
+        set_target(all, &visibility, &mut of, &new)?;
     }
     of.meta.description = new.description.flatten().unwrap_or(of.meta.description);
     of.meta.touch(ctx.now);
@@ -257,7 +257,7 @@ pub fn update(
 /// `DELETE /v2.0/floatingips/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let of = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
+    let of = find(all, &Visibility::of(ctx), ctx.param("id"))?.clone();
     remove(all, &of);
     Ok(NoContent::EMPTY)
 }

@@ -1,9 +1,9 @@
 //! Port forwarding: single TCP and UDP ports of a floating address lead to guests behind one router.
 
-use crate::eye::Eye;
 use crate::floating;
 use crate::input::{bad_of, fault, required};
 use crate::lists;
+use crate::visibility::Visibility;
 use cloud_api::network::forwarding as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
@@ -30,7 +30,7 @@ pub fn json(f: &PortForwarding) -> Json {
 }
 
 fn parent<'t>(ctx: &Ctx<'_>, all: &'t Tables) -> Result<&'t Floating, Fault> {
-    floating::find(all, &Eye::of(ctx), ctx.param("id"))
+    floating::find(all, &Visibility::of(ctx), ctx.param("id"))
 }
 
 fn find<'t>(ctx: &Ctx<'_>, all: &'t Tables) -> Result<&'t PortForwarding, Fault> {
@@ -41,8 +41,8 @@ fn find<'t>(ctx: &Ctx<'_>, all: &'t Tables) -> Result<&'t PortForwarding, Fault>
     })
 }
 
-fn refused(says: impl AsRef<str>) -> Fault {
-    bad_of("port_forwarding", says)
+fn refused(message: impl AsRef<str>) -> Fault {
+    bad_of("port_forwarding", message)
 }
 
 /// Refuses a forwarding that does not go with the others.
@@ -50,8 +50,8 @@ fn check_conflicts(all: &Tables, new: &PortForwarding) -> Result<(), Fault> {
     let others = |key| all.forwardings.by(key).filter(|other| other.id != new.id);
     let siblings: Vec<&PortForwarding> = others(ForwardingsBy::Floating(&new.floating)).collect();
     if siblings.len() >= FORWARDINGS_MAX {
-        let says = format!("A floating IP has at most {FORWARDINGS_MAX} port forwardings.");
-        return Err(fault(409, "OverQuota", says));
+        let message = format!("A floating IP has at most {FORWARDINGS_MAX} port forwardings.");
+        return Err(fault(409, "OverQuota", message));
     }
     if let Some(other) = siblings.iter().find(|other| other.router != new.router) {
         return Err(refused(format!(
@@ -79,15 +79,17 @@ fn store(
 ) -> Result<Json, Fault> {
     let mut parent = parent(ctx, all)?.clone();
     if let Some(target) = &parent.target {
-        let says = format!("Floating IP {} is associated with port {} as a whole.", parent.id, target.port);
-        return Err(fault(409, "FloatingIPPortAlreadyAssociated", says));
+        let message =
+            format!("Floating IP {} is associated with port {} as a whole.", parent.id, target.port);
+        return Err(fault(409, "FloatingIPPortAlreadyAssociated", message));
     }
     let port = required("internal_port_id", new.internal_port_id.or(old.map(|f| f.port.clone())))?;
     let kept = old.filter(|f| f.port == port).map(|f| IpAddr::V4(*f.internal.ip()));
-    let target = floating::target(all, &Eye::of(ctx), &parent, &port, new.internal_ip_address.or(kept))?;
+    let target =
+        floating::target(all, &Visibility::of(ctx), &parent, &port, new.internal_ip_address.or(kept))?;
     if let Some(other) = all.floating.by(FloatingBy::Port(&port)).next() {
-        let says = format!("Port {port} already has the floating IP {}.", other.address);
-        return Err(fault(409, "PortHasBindingFloatingIP", says));
+        let message = format!("Port {port} already has the floating IP {}.", other.address);
+        return Err(fault(409, "PortHasBindingFloatingIP", message));
     }
     let (IpAddr::V4(external), IpAddr::V4(internal)) = (parent.address, target.fixed) else {
         return Err(refused("Only IPv4 addresses have port forwardings"));

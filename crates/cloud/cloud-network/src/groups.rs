@@ -3,11 +3,11 @@
 //! A project's group `default` is there from the beginning: everybody sees it, and the first change that
 //! needs it stores it. Its ids come from the project's, so it is the same before and after.
 
-use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, fault};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard, time};
+use crate::visibility::Visibility;
 use crate::{default_rules, quotas, rule_match, sharing};
 use cloud_api::network::{Create, Resource, Update, groups as api};
 use cloud_api::{Json, NoContent, Success};
@@ -45,20 +45,20 @@ pub fn ensure_default(all: &mut Tables, project: &str, now: Utime) -> String {
     id
 }
 /// The same for the caller's project, if he has one.
-fn ensure_own(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye) {
-    if !eye.project().is_empty() {
-        ensure_default(all, eye.project(), ctx.now);
+fn ensure_own(ctx: &Ctx<'_>, all: &mut Tables, visibility: &Visibility) {
+    if !visibility.project().is_empty() {
+        ensure_default(all, visibility.project(), ctx.now);
     }
 }
 /// The tables as a reader shall see them: his own group `default` is there.
-fn seen(ctx: &Ctx<'_>, state: &State, eye: &Eye) -> Tables {
+fn with_default_group(ctx: &Ctx<'_>, state: &State, visibility: &Visibility) -> Tables {
     let mut all = state.network.clone();
-    ensure_own(ctx, &mut all, eye);
+    ensure_own(ctx, &mut all, visibility);
     all
 }
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Group, Fault> {
-    let found = all.groups.get(id).filter(|g| eye.group(all, g));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Group, Fault> {
+    let found = all.groups.get(id).filter(|g| visibility.group(all, g));
     found.ok_or_else(|| fault(404, "SecurityGroupNotFound", format!("Security group {id} does not exist")))
 }
 pub fn rules<'s>(all: &'s Tables, group: &str) -> impl Iterator<Item = &'s GroupRule> + use<'s> {
@@ -69,9 +69,9 @@ pub fn rules<'s>(all: &'s Tables, group: &str) -> impl Iterator<Item = &'s Group
 pub fn check_alike(all: &Tables, ids: &[String]) -> Result<(), Fault> {
     let has = |stateful: bool| ids.iter().filter_map(|id| all.groups.get(id)).any(|g| g.stateful == stateful);
     if has(true) && has(false) {
-        let says =
+        let message =
             "Cannot apply both stateful and stateless security groups on the same port at the same time.";
-        return Err(fault(409, "SecurityGroupConflict", says));
+        return Err(fault(409, "SecurityGroupConflict", message));
     }
     Ok(())
 }
@@ -93,13 +93,13 @@ fn shown_rule(r: &GroupRule) -> api::Rule {
 fn rule_json(r: &GroupRule) -> Json {
     shown_rule(r).json()
 }
-fn json(all: &Tables, eye: &Eye, g: &Group) -> Json {
+fn json(all: &Tables, visibility: &Visibility, g: &Group) -> Json {
     let rules = rules(all, &g.id).map(|r| api::Rule { tags: Some(Vec::new()), ..shown_rule(r) });
     api::Group {
         id: g.id.clone(),
         name: g.name.clone(),
         stateful: g.stateful,
-        shared: eye.is_granted(all, &g.id),
+        shared: visibility.is_granted(all, &g.id),
         security_group_rules: rules.collect(),
         standard: standard(&g.meta, &g.project),
     }
@@ -108,38 +108,39 @@ fn json(all: &Tables, eye: &Eye, g: &Group) -> Json {
 
 /// `GET /v2.0/security-groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Group> {
-    let eye = Eye::of(ctx);
-    let all = seen(ctx, state, &eye);
-    let granted = sharing::granted(&all, eye.project()).filter_map(|id| all.groups.get(id));
-    let keys = granted.map(|g| GroupsBy::Name(&g.project, &g.name)).chain([GroupsBy::Project(eye.project())]);
-    let rows = eye.select(&all.groups, keys);
-    lists::of_rows(ctx, &[], &rows, |g| eye.group(&all, g).then(|| json(&all, &eye, g)))
+    let visibility = Visibility::of(ctx);
+    let all = with_default_group(ctx, state, &visibility);
+    let granted = sharing::granted(&all, visibility.project()).filter_map(|id| all.groups.get(id));
+    let keys =
+        granted.map(|g| GroupsBy::Name(&g.project, &g.name)).chain([GroupsBy::Project(visibility.project())]);
+    let rows = visibility.select(&all.groups, keys);
+    lists::of_rows(ctx, &[], &rows, |g| visibility.group(&all, g).then(|| json(&all, &visibility, g)))
 }
 /// `GET /v2.0/security-groups/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Group> {
-    let eye = Eye::of(ctx);
-    let all = seen(ctx, state, &eye);
-    lists::show(ctx, json(&all, &eye, find(&all, &eye, ctx.param("id"))?))
+    let visibility = Visibility::of(ctx);
+    let all = with_default_group(ctx, state, &visibility);
+    lists::show(ctx, json(&all, &visibility, find(&all, &visibility, ctx.param("id"))?))
 }
 /// `GET /v2.0/security-group-rules`.
 pub fn list_rules(ctx: &Ctx<'_>, state: &State) -> Listing<api::Rule> {
-    let eye = Eye::of(ctx);
-    let all = seen(ctx, state, &eye);
-    let in_own = all.groups.by(GroupsBy::Project(eye.project())).map(|g| RulesBy::Group(&g.id));
-    let rows = eye.select(&all.rules, in_own.chain([RulesBy::Project(eye.project())]));
-    lists::of_rows(ctx, &[], &rows, |r| eye.rule(&all, r).then(|| rule_json(r)))
+    let visibility = Visibility::of(ctx);
+    let all = with_default_group(ctx, state, &visibility);
+    let in_own = all.groups.by(GroupsBy::Project(visibility.project())).map(|g| RulesBy::Group(&g.id));
+    let rows = visibility.select(&all.rules, in_own.chain([RulesBy::Project(visibility.project())]));
+    lists::of_rows(ctx, &[], &rows, |r| visibility.rule(&all, r).then(|| rule_json(r)))
 }
-fn find_rule<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s GroupRule, Fault> {
-    let found = all.rules.get(id).filter(|r| eye.rule(all, r));
+fn find_rule<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s GroupRule, Fault> {
+    let found = all.rules.get(id).filter(|r| visibility.rule(all, r));
     found.ok_or_else(|| {
         fault(404, "SecurityGroupRuleNotFound", format!("Security group rule {id} does not exist"))
     })
 }
 /// `GET /v2.0/security-group-rules/{id}`.
 pub fn show_rule(ctx: &Ctx<'_>, state: &State) -> Shown<api::Rule> {
-    let eye = Eye::of(ctx);
-    let all = seen(ctx, state, &eye);
-    lists::show(ctx, rule_json(find_rule(&all, &eye, ctx.param("id"))?))
+    let visibility = Visibility::of(ctx);
+    let all = with_default_group(ctx, state, &visibility);
+    lists::show(ctx, rule_json(find_rule(&all, &visibility, ctx.param("id"))?))
 }
 
 fn no_default() -> Fault {
@@ -170,7 +171,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewGroup>) -> 
         quotas::check(all, &group.project, "security_group", 1)?;
         quotas::check(all, &group.project, "security_group_rule", rules.len() as i64)?;
         rules.into_iter().for_each(|rule| all.rules.put(rule));
-        let rendered = json(all, &Eye::of(ctx), &group);
+        let rendered = json(all, &Visibility::of(ctx), &group);
         all.groups.put(group);
         Ok(rendered)
     })
@@ -184,21 +185,21 @@ pub fn update(
     if let Ok(Update(new)) = &body.0 {
         check_level(state, new)?;
     }
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    ensure_own(ctx, all, &eye);
-    let mut group = find(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    ensure_own(ctx, all, &visibility);
+    let mut group = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     if let Some(stateful) = new.stateful.filter(|stateful| *stateful != group.stateful) {
         if all.ports.totals(PortsBy::Group(&group.id)).count > 0 {
-            let says = format!("Security Group {} in use: its statefulness cannot change.", group.id);
-            return Err(fault(409, "SecurityGroupInUse", says).into());
+            let message = format!("Security Group {} in use: its statefulness cannot change.", group.id);
+            return Err(fault(409, "SecurityGroupInUse", message).into());
         }
         group.stateful = stateful;
     }
     if let Some(name) = new.naming.name.as_ref().filter(|n| **n != group.name) {
         if group.name == "default" {
-            let says = "Updating default security group not allowed.";
-            return Err(fault(409, "SecurityGroupCannotUpdateDefault", says).into());
+            let message = "Updating default security group not allowed.";
+            return Err(fault(409, "SecurityGroupCannotUpdateDefault", message).into());
         }
         if name == "default" {
             return Err(no_default().into());
@@ -206,19 +207,19 @@ pub fn update(
     }
     rename(new.naming, &mut group.name, &mut group.meta);
     group.meta.touch(ctx.now);
-    let value = json(all, &eye, &group);
+    let value = json(all, &visibility, &group);
     all.groups.put(group);
     Ok(Success::new(value))
 }
 /// `DELETE /v2.0/security-groups/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    ensure_own(ctx, all, &eye);
-    let group = find(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    ensure_own(ctx, all, &visibility);
+    let group = find(all, &visibility, ctx.param("id"))?.clone();
     let id = &group.id;
-    if group.name == "default" && !eye.is_admin {
-        let says = "Insufficient rights for removing default security group.";
-        return Err(fault(409, "SecurityGroupCannotRemoveDefault", says).into());
+    if group.name == "default" && !visibility.is_admin {
+        let message = "Insufficient rights for removing default security group.";
+        return Err(fault(409, "SecurityGroupCannotRemoveDefault", message).into());
     }
     // A port that goes with a deleted server holds no group: clients do not wait for the host. Without the
     // group it only lets less through.
@@ -243,31 +244,36 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     Ok(NoContent::EMPTY)
 }
 
-fn read_rule(ctx: &Ctx<'_>, all: &Tables, eye: &Eye, new: api::NewRule) -> Result<GroupRule, Fault> {
-    let group = find(all, eye, &new.security_group_id)?;
-    if !eye.owns(&group.project) {
+fn read_rule(
+    ctx: &Ctx<'_>,
+    all: &Tables,
+    visibility: &Visibility,
+    new: api::NewRule,
+) -> Result<GroupRule, Fault> {
+    let group = find(all, visibility, &new.security_group_id)?;
+    if !visibility.owns(&group.project) {
         return Err(input::forbidden("create_security_group_rule"));
     }
     let rule = rule_match::read(ctx, new.settings)?;
-    rule.remote.as_deref().map(|id| find(all, eye, id)).transpose()?;
+    rule.remote.as_deref().map(|id| find(all, visibility, id)).transpose()?;
     let project = input::project_or(ctx, &new.owner, &group.project)?;
     Ok(GroupRule { project, group: group.id.clone(), ..rule })
 }
 
 /// `POST /v2.0/security-group-rules`.
 pub fn create_rule(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRule>) -> Creation<api::Rule> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    ensure_own(ctx, all, &eye);
-    let new = body.items.into_iter().map(|new| read_rule(ctx, all, &eye, new));
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    ensure_own(ctx, all, &visibility);
+    let new = body.items.into_iter().map(|new| read_rule(ctx, all, &visibility, new));
     let new: Vec<GroupRule> = new.collect::<Result<_, _>>()?;
     if new.iter().enumerate().any(|(n, a)| new[..n].iter().any(|b| rule_match::is_duplicate(a, b))) {
-        let says = "Duplicate Security Group Rule in POST.";
-        return Err(fault(409, "DuplicateSecurityGroupRuleInPost", says).into());
+        let message = "Duplicate Security Group Rule in POST.";
+        return Err(fault(409, "DuplicateSecurityGroupRuleInPost", message).into());
     }
     create_all(Create { items: new, is_bulk: body.is_bulk }, |rule| {
         if let Some(other) = rules(all, &rule.group).find(|r| rule_match::is_duplicate(r, &rule)) {
-            let says = format!("Security group rule already exists. Rule id is {}.", other.id);
-            return Err(fault(409, "SecurityGroupRuleExists", says));
+            let message = format!("Security group rule already exists. Rule id is {}.", other.id);
+            return Err(fault(409, "SecurityGroupRuleExists", message));
         }
         quotas::check(all, &rule.project, "security_group_rule", 1)?;
         if let Some(mut group) = all.groups.get(&rule.group).cloned() {
@@ -281,9 +287,9 @@ pub fn create_rule(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRule>)
 }
 /// `DELETE /v2.0/security-group-rules/{id}`.
 pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    ensure_own(ctx, all, &eye);
-    let rule = find_rule(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    ensure_own(ctx, all, &visibility);
+    let rule = find_rule(all, &visibility, ctx.param("id"))?.clone();
     if let Some(mut group) = all.groups.get(&rule.group).cloned() {
         group.meta.touch(ctx.now);
         all.groups.put(group);

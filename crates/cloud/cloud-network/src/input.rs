@@ -8,23 +8,23 @@ use http_core::Fault;
 use ipnet::IpNet;
 
 /// A refusal with the name of its exception.
-pub fn fault(status: u16, kind: &'static str, says: impl Into<String>) -> Fault {
-    Fault::new(status, says).kind(kind)
+pub fn fault(status: u16, kind: &'static str, message: impl Into<String>) -> Fault {
+    Fault::new(status, message).kind(kind)
 }
 /// The request is wrong in itself.
-pub fn bad(says: impl Into<String>) -> Fault {
-    fault(400, "HTTPBadRequest", says)
+pub fn bad(message: impl Into<String>) -> Fault {
+    fault(400, "HTTPBadRequest", message)
 }
 /// A part of it cannot be.
-pub fn invalid(says: impl AsRef<str>) -> Fault {
-    fault(400, "InvalidInput", format!("Invalid input for operation: {}.", says.as_ref()))
+pub fn invalid(message: impl AsRef<str>) -> Fault {
+    fault(400, "InvalidInput", format!("Invalid input for operation: {}.", message.as_ref()))
 }
 /// `Bad router request: ...`.
-pub fn bad_of(what: &str, says: impl AsRef<str>) -> Fault {
-    fault(400, "BadRequest", format!("Bad {what} request: {}", says.as_ref()))
+pub fn bad_of(what: &str, message: impl AsRef<str>) -> Fault {
+    fault(400, "BadRequest", format!("Bad {what} request: {}", message.as_ref()))
 }
-pub fn reason(name: &str, says: impl std::fmt::Display) -> Fault {
-    bad(format!("Invalid input for {name}. Reason: {says}."))
+pub fn reason(name: &str, message: impl std::fmt::Display) -> Fault {
+    bad(format!("Invalid input for {name}. Reason: {message}."))
 }
 pub fn forbidden(rule: &str) -> Fault {
     fault(403, "PolicyNotAuthorized", format!("rule:{rule} is disallowed by policy"))

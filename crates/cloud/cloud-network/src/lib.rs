@@ -1,7 +1,7 @@
 //! Networks: what is connected with what, by which addresses, and through which filters (Neutron's API v2.0).
 //!
 //! Ring 2. Its records are in [`cloud_state::network`].
-//! - `routes`: paths with their rules. `policy`: the rules. `eye`: what a caller sees.
+//! - `routes`: paths with their rules. `policy`: the rules. `visibility`: what a caller sees.
 //! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
 //!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `trunks`, `segment_ranges`,
 //!   `default_rules`, `about`: a file for each kind of thing. `segments`, `subports`, `dns`,
@@ -24,7 +24,6 @@ mod default_rules;
 mod dependents;
 mod dhcp_options;
 mod dns;
-mod eye;
 mod faults;
 mod filters;
 mod floating;
@@ -59,18 +58,19 @@ mod subports;
 mod tags;
 mod topology;
 mod trunks;
+mod visibility;
 
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
 pub use lookups::revision;
 pub use parts::PlanParts;
 pub use placement::{
-    can_fail_over, drain_balancers, fail_over, host_zone, move_balancer, place, place_balancer,
+    can_fail_over, drain_balancers, fail_over, host_zone, move_balancer, schedule, schedule_balancer,
     withdraw_balancer, withhold,
 };
 pub use plan::{local_plan, plan};
 pub use servers::{
-    Interface, Wanted, bind, bind_target, groups_of, host_is, host_lives, host_removed, interfaces,
+    Interface, NetworkRequest, bind, bind_target, groups_of, host_is, host_lives, host_removed, interfaces,
     name_ports, networks_of, plug, set_group, unplug, unplug_all, vlan_wires, wired,
 };
 

@@ -80,8 +80,8 @@ impl<'a> Query<'a> {
         // The marker keeps its place although it may have stopped matching. One that is nowhere counts for
         // nothing, as with stock.
         let marker = items.iter().find(|(_, item)| self.marker.as_deref() == Some(marker_of(item))).cloned();
-        let keys = |(place, item): &(u64, Json)| {
-            self.order.iter().map(|(name, _)| Key::from(&item[name])).chain([Key::from(*place)]).collect()
+        let keys = |(position, item): &(u64, Json)| {
+            self.order.iter().map(|(name, _)| Key::from(&item[name])).chain([Key::from(*position)]).collect()
         };
         let ascending = self.order.iter().map(|(_, up)| *up).chain([true]).map(|up| up != self.is_reverse);
         let matching = items.into_iter().filter(|(_, item)| self.filters.matches(item));

@@ -1,7 +1,7 @@
 //! What code outside of this service reads of single resources.
 
-use crate::eye::Eye;
 use crate::groups;
+use crate::visibility::Visibility;
 use cloud_state::network::Tables;
 use cloud_state::{Ctx, State};
 
@@ -27,7 +27,7 @@ pub fn revision(ctx: &Ctx<'_>, state: &State) -> Option<u64> {
     revision_in(&state.network, id).or_else(|| {
         // The group `default` is shown before it is stored.
         let mut all = state.network.clone();
-        groups::ensure_default(&mut all, Eye::of(ctx).project(), ctx.now);
+        groups::ensure_default(&mut all, Visibility::of(ctx).project(), ctx.now);
         revision_in(&all, id)
     })
 }

@@ -1,8 +1,8 @@
 //! The deletion of a network, and of what goes with it.
 
-use crate::eye::Eye;
 use crate::input::fault;
 use crate::networks::find;
+use crate::visibility::Visibility;
 use crate::{floating, ports, sharing};
 use cloud_api::NoContent;
 use cloud_state::network::{Network, PortsBy, SubnetsBy, Tables};
@@ -11,12 +11,12 @@ use http_core::Fault;
 
 /// `DELETE /v2.0/networks/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    remove(&mut state.network, &Eye::of(ctx), ctx.param("id"))?;
+    remove(&mut state.network, &Visibility::of(ctx), ctx.param("id"))?;
     Ok(NoContent::EMPTY)
 }
 /// Removes a network with its subnets, its unused floating addresses, and the ports of DHCP servers.
-pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
-    let Network { id, project, .. } = find(all, eye, id)?.clone();
+pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(), Fault> {
+    let Network { id, project, .. } = find(all, visibility, id)?.clone();
     let own: Vec<_> = all.ports.by(PortsBy::Network(&id)).filter(|p| p.is_own()).cloned().collect();
     for port in own {
         match all.floating.get(&port.device).filter(|f| f.holder == port.id).cloned() {
@@ -27,11 +27,11 @@ pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
     }
     let ports: Vec<&str> = all.ports.by(PortsBy::Network(&id)).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
-        let says = format!(
+        let message = format!(
             "Unable to complete operation on network {id}. There are one or more ports still in use on the network, id for these ports is: {}.",
             ports.join(",")
         );
-        return Err(fault(409, "NetworkInUse", says));
+        return Err(fault(409, "NetworkInUse", message));
     }
     all.subnets.remove_by(SubnetsBy::Network(&id));
     all.networks.remove(&id);

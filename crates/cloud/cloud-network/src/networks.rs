@@ -1,10 +1,10 @@
 //! Networks.
 
-use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
+use crate::visibility::Visibility;
 use crate::{dependents, dns, qos, quotas, segments, sharing};
 use cloud_api::network::about::Agent;
 use cloud_api::network::{Create, Resource, Update, networks as api};
@@ -17,8 +17,8 @@ use cloud_state::{Ctx, State};
 use http_core::Fault;
 use levels::CloudLevel;
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Network, Fault> {
-    let found = all.networks.get(id).filter(|n| eye.network(all, n));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Network, Fault> {
+    let found = all.networks.get(id).filter(|n| visibility.network(all, n));
     found.ok_or_else(|| fault(404, "NetworkNotFound", format!("Network {id} could not be found.")))
 }
 fn subnets<'s>(all: &'s Tables, n: &Network) -> impl Iterator<Item = &'s Subnet> {
@@ -30,7 +30,7 @@ fn scope(all: &Tables, n: &Network, v6: bool) -> Option<String> {
     pool.and_then(|p| all.pools.get(p)?.scope.clone())
 }
 
-fn shown(all: &Tables, eye: &Eye, n: &Network) -> api::Network {
+fn shown(all: &Tables, visibility: &Visibility, n: &Network) -> api::Network {
     api::Network {
         id: n.id.clone(),
         name: n.name.clone(),
@@ -38,7 +38,7 @@ fn shown(all: &Tables, eye: &Eye, n: &Network) -> api::Network {
         mtu: n.mtu,
         status: "ACTIVE".to_owned(),
         subnets: subnets(all, n).map(|s| s.id.clone()).collect(),
-        shared: eye.shares(all, n),
+        shared: visibility.shares(all, n),
         availability_zone_hints: Vec::new(),
         availability_zones: Vec::new(),
         ipv4_address_scope: scope(all, n, false),
@@ -48,23 +48,23 @@ fn shown(all: &Tables, eye: &Eye, n: &Network) -> api::Network {
         qos_policy_id: n.qos_policy.clone(),
         dns_domain: n.dns_domain.clone(),
         is_default: n.external.then_some(n.is_default),
-        provider: eye.is_admin.then(|| segments::shown(&n.wire)),
+        provider: visibility.is_admin.then(|| segments::shown(&n.wire)),
         standard: standard(&n.meta, &n.project),
     }
 }
 
 /// `GET /v2.0/networks`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Network> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let granted = sharing::granted(all, eye.project()).filter_map(|id| all.networks.get(id));
-    let owners = granted.map(|n| n.project.as_str()).chain([eye.project()]);
-    let rows = eye.select(&all.networks, owners.map(NetworksBy::Project).chain([NetworksBy::Public]));
-    lists::of_rows(ctx, &[], &rows, |n| eye.network(all, n).then(|| shown(all, &eye, n).json()))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let granted = sharing::granted(all, visibility.project()).filter_map(|id| all.networks.get(id));
+    let owners = granted.map(|n| n.project.as_str()).chain([visibility.project()]);
+    let rows = visibility.select(&all.networks, owners.map(NetworksBy::Project).chain([NetworksBy::Public]));
+    lists::of_rows(ctx, &[], &rows, |n| visibility.network(all, n).then(|| shown(all, &visibility, n).json()))
 }
 /// `GET /v2.0/networks/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Network> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::show(ctx, shown(all, &eye, find(all, &eye, ctx.param("id"))?).json())
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    lists::show(ctx, shown(all, &visibility, find(all, &visibility, ctx.param("id"))?).json())
 }
 
 /// Refuses to make a network internal that routers or floating addresses use.
@@ -73,23 +73,23 @@ pub fn check_no_gateways(all: &Tables, n: &Network) -> Result<(), Fault> {
     if !ports.any(|p| matches!(&*p.owner, "network:router_gateway" | "network:floatingip")) {
         return Ok(());
     }
-    let says = format!(
+    let message = format!(
         "External network {} cannot be updated to be made non-external, since it has existing gateway ports.",
         n.id
     );
-    Err(fault(409, "ExternalNetworkInUse", says))
+    Err(fault(409, "ExternalNetworkInUse", message))
 }
 
-fn check_rights(eye: &Eye, rule: &str, new: &api::NetworkSettings) -> Result<(), Fault> {
+fn check_rights(visibility: &Visibility, rule: &str, new: &api::NetworkSettings) -> Result<(), Fault> {
     let flags = [("shared", new.shared), ("router:external", new.external), ("is_default", new.is_default)];
-    eye.only_admin(rule, &flags.map(|(name, flag)| (name, flag == Some(true))))
+    visibility.only_admin(rule, &flags.map(|(name, flag)| (name, flag == Some(true))))
 }
 
 /// Fields that can also change later.
 fn set(
     ctx: &Ctx<'_>,
     state: &mut State,
-    eye: &Eye,
+    visibility: &Visibility,
     n: &mut Network,
     new: api::NetworkSettings,
 ) -> Result<(), Fault> {
@@ -104,7 +104,7 @@ fn set(
     n.port_security = new.port_security_enabled.unwrap_or(n.port_security);
     // A network keeps its MTU when the options are lowered, and clients may send it again.
     if let Some(mtu) = new.mtu.filter(|m| *m != 0 && *m != i64::from(n.mtu)) {
-        let most = ctx.here.options.mtu.max(&n.wire);
+        let most = ctx.local.options.mtu.max(&n.wire);
         let mtu = u32::try_from(mtu)
             .ok()
             .filter(|m| (68..=most).contains(m))
@@ -112,14 +112,14 @@ fn set(
         dependents::check_mtu(all, n, mtu)?;
         n.mtu = mtu;
     }
-    qos::assign(all, eye, new.qos_policy_id, &mut n.qos_policy)?;
+    qos::assign(all, visibility, new.qos_policy_id, &mut n.qos_policy)?;
     if let Some(shared) = new.shared.filter(|shared| *shared != n.shared) {
         if !shared && sharing::unshare(all, ObjectType::Network, &n.id).is_err() {
-            let says = format!(
+            let message = format!(
                 "Unable to reconfigure sharing settings for network {}. Multiple tenants are using it.",
                 n.id
             );
-            return Err(fault(409, "InvalidSharedSetting", says));
+            return Err(fault(409, "InvalidSharedSetting", message));
         }
         n.shared = shared;
     }
@@ -133,8 +133,8 @@ fn set(
     if let Some(is_default) = new.is_default {
         let other = all.networks.iter().find(|o| o.is_default && o.id != n.id);
         if let Some(other) = other.filter(|_| is_default) {
-            let says = format!("A default external network already exists: {}.", other.id);
-            return Err(fault(409, "DefaultExternalNetworkExists", says));
+            let message = format!("A default external network already exists: {}.", other.id);
+            return Err(fault(409, "DefaultExternalNetworkExists", message));
         }
         n.is_default = is_default;
     }
@@ -144,11 +144,11 @@ fn set(
 pub fn create_one(
     ctx: &Ctx<'_>,
     state: &mut State,
-    eye: &Eye,
+    visibility: &Visibility,
     new: api::NewNetwork,
 ) -> Result<api::Network, Fault> {
-    check_rights(eye, "create_network", &new.settings)?;
-    let segment = segments::requested(eye, "create_network", &new.provider)?;
+    check_rights(visibility, "create_network", &new.settings)?;
+    let segment = segments::requested(visibility, "create_network", &new.provider)?;
     let (all, project) = (&state.network, input::project(ctx, &new.owner)?);
     quotas::check(all, &project, "network", 1)?;
     let wire = segments::allocate(ctx, state, &project, &segment)?;
@@ -160,7 +160,7 @@ pub fn create_one(
         external: false,
         is_default: false,
         port_security: true,
-        mtu: ctx.here.options.mtu.max(&wire),
+        mtu: ctx.local.options.mtu.max(&wire),
         wire,
         is_restricted: false,
         qos_policy: all.qos.by(QosBy::Default(&project)).next().map(|policy| policy.id.clone()),
@@ -168,14 +168,14 @@ pub fn create_one(
         meta: Meta::new(ctx.now, ""),
         project,
     };
-    set(ctx, state, eye, &mut n, new.settings)?;
-    let rendered = api::Network { is_default: Some(n.is_default), ..shown(&state.network, eye, &n) };
+    set(ctx, state, visibility, &mut n, new.settings)?;
+    let rendered = api::Network { is_default: Some(n.is_default), ..shown(&state.network, visibility, &n) };
     state.network.networks.put(n);
     Ok(rendered)
 }
 /// `POST /v2.0/networks`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewNetwork>) -> Creation<api::Network> {
-    create_all(body, |new| create_one(ctx, state, &Eye::of(ctx), new).map(Resource::json))
+    create_all(body, |new| create_one(ctx, state, &Visibility::of(ctx), new).map(Resource::json))
 }
 
 /// `PUT /v2.0/networks/{id}`.
@@ -184,23 +184,23 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::NetworkUpdate>>,
 ) -> Shown<api::Network> {
-    let eye = Eye::of(ctx);
-    let mut n = find(&state.network, &eye, ctx.param("id"))?.clone();
+    let visibility = Visibility::of(ctx);
+    let mut n = find(&state.network, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
-    check_rights(&eye, "update_network", &new.settings)?;
-    let segment = segments::requested(&eye, "update_network", &new.provider)?;
+    check_rights(&visibility, "update_network", &new.settings)?;
+    let segment = segments::requested(&visibility, "update_network", &new.provider)?;
 
     n.wire = segments::updated(ctx, state, &n, segment)?;
-    set(ctx, state, &eye, &mut n, new.settings)?;
+    set(ctx, state, &visibility, &mut n, new.settings)?;
     n.meta.touch(ctx.now);
-    let rendered = shown(&state.network, &eye, &n).json();
+    let rendered = shown(&state.network, &visibility, &n).json();
     state.network.networks.put(n);
     Ok(Success::new(rendered))
 }
 
 /// `GET /v2.0/networks/{id}/dhcp-agents`: there are none, each host answers its own guests.
 pub fn dhcp_agents(ctx: &Ctx<'_>, state: &State) -> Listing<Agent> {
-    find(&state.network, &Eye::of(ctx), ctx.param("id"))?;
+    find(&state.network, &Visibility::of(ctx), ctx.param("id"))?;
     lists::lenient(ctx, [])
 }
 
@@ -251,5 +251,5 @@ pub fn ip_uses(ctx: &Ctx<'_>, state: &State) -> Listing<api::IpAvailability> {
 /// `GET /v2.0/network-ip-availabilities/{id}`.
 pub fn ip_use_of(ctx: &Ctx<'_>, state: &State) -> Shown<api::IpAvailability> {
     let all = &state.network;
-    lists::show(ctx, ip_use(all, find(all, &Eye::of(ctx), ctx.param("id"))?, None))
+    lists::show(ctx, ip_use(all, find(all, &Visibility::of(ctx), ctx.param("id"))?, None))
 }

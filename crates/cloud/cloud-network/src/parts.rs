@@ -3,7 +3,7 @@
 use crate::plan;
 use cloud_state::feed::{Topic, TopicId, digest};
 use cloud_state::network::{GroupUse, PlanOutline};
-use cloud_state::{Here, State};
+use cloud_state::{LocalState, State};
 use core::net::IpAddr;
 use host_state::sync::{Has, Part};
 use hostnet_core::plan::{Group, Network};
@@ -12,7 +12,7 @@ use std::rc::Rc;
 /// The parts of one host's plan. Only their contents read records.
 #[derive(Debug)]
 pub struct PlanParts<'a> {
-    here: &'a Here,
+    local: &'a LocalState,
     state: &'a State,
     host: &'a str,
     outline: Rc<PlanOutline>,
@@ -20,14 +20,15 @@ pub struct PlanParts<'a> {
 }
 
 impl<'a> PlanParts<'a> {
-    /// `state` is the committed one, which the generations of `here` describe.
-    pub fn new(here: &'a Here, state: &'a State, host: &'a str) -> PlanParts<'a> {
-        let generation = |outline: &PlanOutline| here.generations.of(&outline.local_topics);
+    /// `state` is the committed one, which the generations of `local` describe.
+    pub fn new(local: &'a LocalState, state: &'a State, host: &'a str) -> PlanParts<'a> {
+        let generation = |outline: &PlanOutline| local.generations.of(&outline.local_topics);
         let (local_generation, outline) =
-            here.plans
+            local
+                .plans
                 .outlines
                 .get_with_generation(Topic::Host(host).id(), generation, || plan::outline(state, host));
-        PlanParts { here, state, host, outline, local_generation }
+        PlanParts { local, state, host, outline, local_generation }
     }
 
     /// All topics that a part depends on. The host's own comes first.
@@ -37,7 +38,7 @@ impl<'a> PlanParts<'a> {
 
     /// The generation of all that it has of other hosts.
     pub fn remote_generation(&self) -> u64 {
-        self.here.generations.of(&self.outline.remote_topics)
+        self.local.generations.of(&self.outline.remote_topics)
     }
 
     /// The generation of all that is on the host itself.
@@ -57,11 +58,11 @@ impl<'a> PlanParts<'a> {
         let part = |(id, is_tunnelled): &(String, bool)| {
             let ports = Topic::NetworkPorts(id).id();
             let of_ports =
-                if *is_tunnelled { self.here.generations.of(&[ports, Topic::Peers.id()]) } else { 0 };
+                if *is_tunnelled { self.local.generations.of(&[ports, Topic::Peers.id()]) } else { 0 };
             let generation = digest(&("network", id, self.generation(Topic::Network(id)), of_ports, bridges));
             Part::new(generation, has, || {
                 let remotes =
-                    self.here.plans.remotes.get(ports, |_| of_ports, || plan::remotes(self.state, id));
+                    self.local.plans.remotes.get(ports, |_| of_ports, || plan::remotes(self.state, id));
                 plan::network(self.state, self.host, id, &remotes)
             })
         };
@@ -76,7 +77,7 @@ impl<'a> PlanParts<'a> {
             let of_members = group.needs_members.then(|| self.generation(topic));
             let members = || {
                 let make = || plan::members(self.state, id);
-                self.here.plans.members.get(topic.id(), |_| self.generation(topic), make).to_vec()
+                self.local.plans.members.get(topic.id(), |_| self.generation(topic), make).to_vec()
             };
             Part::new(digest(&("group", id, of_rules, of_members)), has, || {
                 plan::group(self.state, group, members)
@@ -86,6 +87,6 @@ impl<'a> PlanParts<'a> {
     }
 
     fn generation(&self, topic: Topic<'_>) -> u64 {
-        self.here.generations.of(&[topic.id()])
+        self.local.generations.of(&[topic.id()])
     }
 }

@@ -75,7 +75,7 @@ impl Appliance for Placement {
 }
 
 /// Gives a host to each router that needs one. Those of `failed` do.
-pub fn place_routers(all: &mut Tables, failed: Option<&str>) {
+pub fn schedule_routers(all: &mut Tables, failed: Option<&str>) {
     let is_idle = |r: &&Router| Some(r.host()) == failed || !r.fits(all, &r.host);
     for router in all.routers.iter().filter(is_idle).cloned().collect::<Vec<_>>() {
         let host = router.choose(all, |host| all.routers.totals(RoutersBy::Host(host)).count);
@@ -122,7 +122,7 @@ pub fn withdraw_balancer(state: &mut State, old: Placement) {
 }
 
 /// Sees to it that a balancer is, or will be, on a host that has its networks.
-pub fn place_balancer(state: &mut State, placement: Placement) {
+pub fn schedule_balancer(state: &mut State, placement: Placement) {
     if state.network.hosts.get(&placement.host).is_none() {
         return move_balancer(state, placement);
     }
@@ -133,18 +133,18 @@ pub fn place_balancer(state: &mut State, placement: Placement) {
 }
 
 /// Gives a host to each appliance that needs one.
-pub fn place(state: &mut State) {
+pub fn schedule(state: &mut State) {
     // A host that is fenced or removed confirms nothing any more.
     let all = &mut state.network;
     all.retired_ports.remove_all(|retired| all.hosts.get(&retired.host).is_none());
 
-    place_routers(&mut state.network, None);
+    schedule_routers(&mut state.network, None);
     for placement in state.balancer.placements.iter().cloned().collect::<Vec<_>>() {
-        place_balancer(state, placement);
+        schedule_balancer(state, placement);
     }
 }
 
-/// Keeps a router or a balancer off all hosts, or ends that. [`place`] must follow.
+/// Keeps a router or a balancer off all hosts, or ends that. [`schedule`] must follow.
 pub fn withhold(state: &mut State, id: &str, is_withheld: bool) {
     if is_withheld {
         state.network.withheld.put(Withheld { id: id.to_owned() });
@@ -167,7 +167,7 @@ pub fn can_fail_over(state: &State, host: &str) -> bool {
 /// The appliances of a host that is not alive move. The caller vouches that they answer there no more.
 pub fn fail_over(state: &mut State, host: &str) {
     state.network.retired_ports.remove_by(RetiredPortsBy::Host(host));
-    place_routers(&mut state.network, Some(host));
+    schedule_routers(&mut state.network, Some(host));
     balancers_on(state, host).into_iter().for_each(|placement| move_balancer(state, placement));
 }
 

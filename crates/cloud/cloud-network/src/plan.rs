@@ -14,7 +14,8 @@ use cloud_state::{State, network as rows};
 use core::net::IpAddr;
 use hostnet_core::Plan;
 use hostnet_core::plan::{
-    Announce, Exit, Forwarding, Group, Leg, Network, Port, Remote, Router, Rule, Subnet, Subport, Way,
+    Announce, Forwarding, Gateway, Group, Network, Port, Remote, Route, Router, RouterInterface, Rule,
+    Subnet, Subport,
 };
 use ipnet::IpNet;
 use levels::CloudLevel;
@@ -113,8 +114,8 @@ fn member_ips(p: &rows::Port) -> Vec<IpAddr> {
     let single = p.pairs.iter().filter(|pair| pair.net.prefix_len() == pair.net.max_prefix_len());
     ips(p).into_iter().chain(single.map(|pair| pair.net.addr())).collect()
 }
-fn ways(ways: &[rows::Way]) -> Vec<Way> {
-    ways.iter().map(|w| Way { to: w.destination, via: w.nexthop }).collect()
+fn host_routes(routes: &[rows::StaticRoute]) -> Vec<Route> {
+    routes.iter().map(|w| Route { to: w.destination, via: w.nexthop }).collect()
 }
 
 /// The physical network of a port in a flat network.
@@ -218,7 +219,7 @@ fn subnet(all: &Tables, s: &rows::Subnet) -> Subnet {
         dhcp: is_served,
         announce,
         dns: s.dns.clone(),
-        ways: ways(&s.ways),
+        host_routes: host_routes(&s.host_routes),
     }
 }
 
@@ -251,12 +252,12 @@ pub fn group(state: &State, group: &GroupUse, members: impl FnOnce() -> Vec<IpAd
     }
 }
 
-fn leg(all: &Tables, p: &rows::Port) -> Leg {
+fn router_interface(all: &Tables, p: &rows::Port) -> RouterInterface {
     let ip = |f: &rows::Fixed| {
         let length = all.subnets.get(&f.subnet)?.cidr.prefix_len();
         IpNet::new(f.address, length).ok()
     };
-    Leg {
+    RouterInterface {
         port: p.id.clone(),
         network: p.network.clone(),
         mac: p.mac.clone(),
@@ -271,17 +272,20 @@ fn forwarding(f: &rows::PortForwarding) -> Forwarding {
 }
 
 fn router(all: &Tables, r: &rows::Router) -> Router {
-    let exit = r.gateway.as_ref().and_then(|g| {
+    let gateway = r.gateway.as_ref().and_then(|g| {
         let p = all.ports.get(&g.port)?;
         let via = p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)?.gateway).collect();
-        Some(Exit { leg: leg(all, p), via, snat: g.snat })
+        Some(Gateway { interface: router_interface(all, p), via, snat: g.snat })
     });
     let floating = all.floating.by(FloatingBy::Router(&r.id));
     Router {
         id: r.id.clone(),
-        legs: routers::interfaces(all, &r.id).filter(|p| is_mac(&p.mac)).map(|p| leg(all, p)).collect(),
-        exit,
-        ways: ways(&r.ways),
+        interfaces: routers::interfaces(all, &r.id)
+            .filter(|p| is_mac(&p.mac))
+            .map(|p| router_interface(all, p))
+            .collect(),
+        gateway,
+        routes: host_routes(&r.routes),
         floating: floating.filter_map(|f| Some((f.address, f.target.as_ref()?.fixed))).collect(),
         forwardings: all.forwardings.by(ForwardingsBy::Router(&r.id)).map(forwarding).collect(),
     }

@@ -1,4 +1,4 @@
-//! The rules of the network service. A list shows its caller what is his, or is shared with him (`eye`).
+//! The rules of the network service. A list shows its caller what is his, or is shared with him (`visibility`).
 
 use cloud_state::Ctx;
 use cloud_state::rights::Grant::{self, Admin, InProject, SystemReader, Token};
@@ -122,10 +122,10 @@ mod tests {
                 continue;
             };
             named.insert(name);
-            let ways =
+            let cases =
                 RULES.iter().find(|(n, _)| *n == name).unwrap_or_else(|| panic!("{name} has no rule")).1;
             let is_change = matches!(route.entry.run, Run::Change(_));
-            assert!(!is_change || !ways.contains(&Token), "{name}");
+            assert!(!is_change || !cases.contains(&Token), "{name}");
         }
         assert_eq!(RULES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>(), named);
     }

@@ -1,11 +1,11 @@
 //! Subnet pools and address scopes.
 
 use crate::addresses::{self, overlap};
-use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, bad, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
+use crate::visibility::Visibility;
 use crate::{quotas, sharing};
 use cloud_api::network::pools::{self as api, Length};
 use cloud_api::network::{Create, Resource, Update};
@@ -16,8 +16,8 @@ use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 use ipnet::IpNet;
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Pool, Fault> {
-    let found = all.pools.get(id).filter(|p| eye.pool(all, p));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Pool, Fault> {
+    let found = all.pools.get(id).filter(|p| visibility.pool(all, p));
     found.ok_or_else(|| fault(404, "SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")))
 }
 
@@ -41,13 +41,13 @@ fn json(p: &Pool, length: fn(u8) -> Length) -> Json {
 
 /// `GET /v2.0/subnetpools`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::SubnetPool> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let items = all.pools.iter().filter(|p| eye.pool(all, p)).map(|p| json(p, Length::Text));
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let items = all.pools.iter().filter(|p| visibility.pool(all, p)).map(|p| json(p, Length::Text));
     lists::of_items(ctx, &[], items)
 }
 /// `GET /v2.0/subnetpools/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::SubnetPool> {
-    lists::show(ctx, json(find(&state.network, &Eye::of(ctx), ctx.param("id"))?, Length::Text))
+    lists::show(ctx, json(find(&state.network, &Visibility::of(ctx), ctx.param("id"))?, Length::Text))
 }
 
 /// Neighbouring and overlapping prefixes become one, as stock keeps them.
@@ -55,7 +55,12 @@ fn compact(prefixes: Vec<IpNet>) -> Vec<IpNet> {
     IpNet::aggregate(&prefixes)
 }
 
-fn set(all: &Tables, eye: &Eye, p: &mut Pool, settings: api::SubnetPoolSettings) -> Result<(), Fault> {
+fn set(
+    all: &Tables,
+    visibility: &Visibility,
+    p: &mut Pool,
+    settings: api::SubnetPoolSettings,
+) -> Result<(), Fault> {
     rename(settings.naming, &mut p.name, &mut p.meta);
     if let Some(list) = settings.prefixes {
         let new = list.iter().map(|v| input::net("prefixes", v)).collect::<Result<Vec<_>, _>>()?;
@@ -69,8 +74,8 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, settings: api::SubnetPoolSettings)
         }
         let new = compact(new);
         if let Some(gone) = p.prefixes.iter().find(|old| !new.iter().any(|n| n.contains(*old))) {
-            let says = format!("Illegal update to prefixes: cannot remove {gone}.");
-            return Err(fault(400, "IllegalSubnetPoolPrefixUpdate", says));
+            let message = format!("Illegal update to prefixes: cannot remove {gone}.");
+            return Err(fault(400, "IllegalSubnetPoolPrefixUpdate", message));
         }
         if p.prefixes.is_empty() {
             let most = if is_v6 { 128 } else { 32 };
@@ -93,11 +98,11 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, settings: api::SubnetPoolSettings)
     p.default_length =
         length("default_prefixlen", settings.default_prefixlen, p.default_length.max(p.min_length))?;
     if p.min_length > p.default_length || p.default_length > p.max_length {
-        let says = format!(
+        let message = format!(
             "Illegal prefix bounds: min_prefixlen={}, default_prefixlen={}, max_prefixlen={}.",
             p.min_length, p.default_length, p.max_length
         );
-        return Err(fault(400, "IllegalSubnetPoolPrefixBounds", says));
+        return Err(fault(400, "IllegalSubnetPoolPrefixBounds", message));
     }
     if let Some(quota) = settings.default_quota {
         let quota = u64::try_from(quota)
@@ -116,13 +121,13 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, settings: api::SubnetPoolSettings)
         None => {}
         Some(None) => p.scope = None,
         Some(Some(id)) => {
-            let scope = find_scope(all, eye, &id)?;
+            let scope = find_scope(all, visibility, &id)?;
             if (scope.version == 6) != p.is_v6() {
-                let says = format!(
+                let message = format!(
                     "Illegal subnetpool association: subnetpool {} cannot associate with address scope {} because subnetpool ip_version is not {}.",
                     p.id, scope.id, scope.version
                 );
-                return Err(fault(400, "IllegalSubnetPoolIpVersionAssociationToAddressScope", says));
+                return Err(fault(400, "IllegalSubnetPoolIpVersionAssociationToAddressScope", message));
             }
             p.scope = Some(scope.id.clone());
         }
@@ -130,11 +135,11 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, settings: api::SubnetPoolSettings)
     let others = p.scope.iter().flat_map(|s| all.pools.by(PoolsBy::Scope(s))).filter(|o| o.id != p.id);
     let overlaps = |o: &Pool| o.prefixes.iter().any(|a| p.prefixes.iter().any(|b| overlap(a, b)));
     if let Some(other) = others.into_iter().find(|o| overlaps(o)) {
-        let says = format!(
+        let message = format!(
             "Unable to complete operation: subnetpool {} overlaps with {} of the same address scope.",
             p.id, other.id
         );
-        return Err(fault(409, "AddressScopePrefixConflict", says));
+        return Err(fault(409, "AddressScopePrefixConflict", message));
     }
     Ok(())
 }
@@ -145,10 +150,10 @@ pub fn create(
     state: &mut State,
     body: Create<api::NewSubnetPool>,
 ) -> Creation<api::SubnetPool> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
     create_all(body, |new| {
         let shared = new.shared == Some(true);
-        eye.only_admin(
+        visibility.only_admin(
             "create_subnetpool",
             &[("shared", shared), ("is_default", new.settings.is_default == Some(true))],
         )?;
@@ -169,7 +174,7 @@ pub fn create(
             scope: None,
             meta: Meta::new(ctx.now, ""),
         };
-        set(all, &eye, &mut p, new.settings)?;
+        set(all, &visibility, &mut p, new.settings)?;
         let value = json(&p, Length::Text);
         all.pools.put(p);
         Ok(value)
@@ -181,11 +186,11 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::SubnetPoolSettings>>,
 ) -> Shown<api::SubnetPool> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut p = find(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let mut p = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
-    eye.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
-    set(all, &eye, &mut p, new)?;
+    visibility.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
+    set(all, &visibility, &mut p, new)?;
     p.meta.touch(ctx.now);
     let value = json(&p, Length::Number);
     all.pools.put(p);
@@ -194,10 +199,10 @@ pub fn update(
 /// `DELETE /v2.0/subnetpools/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let id = find(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
+    let id = find(all, &Visibility::of(ctx), ctx.param("id"))?.id.clone();
     if all.subnets.by(SubnetsBy::Pool(&id)).next().is_some() {
-        let says = format!("Unable to delete subnet pool: Subnet pool has existing allocations: {id}.");
-        return Err(fault(409, "SubnetPoolDeleteError", says).into());
+        let message = format!("Unable to delete subnet pool: Subnet pool has existing allocations: {id}.");
+        return Err(fault(409, "SubnetPoolDeleteError", message).into());
     }
     all.pools.remove(&id);
     sharing::forget(all, &id);
@@ -218,33 +223,33 @@ pub fn cut(
     all: &Tables,
     pool: &Pool,
     project: &str,
-    wanted: Option<IpNet>,
+    requested: Option<IpNet>,
     length: Option<i64>,
 ) -> Result<IpNet, Fault> {
     let failed =
         |why: String| fault(400, "SubnetAllocationError", format!("Failed to allocate subnet: {why}."));
     let subnets = || all.subnets.by(SubnetsBy::Pool(&pool.id));
     let taken: Vec<IpNet> = subnets().map(|s| s.cidr).collect();
-    let length = match (wanted, length) {
+    let length = match (requested, length) {
         (Some(net), _) => net.prefix_len(),
         (None, None) => pool.default_length,
         (None, Some(n)) => u8::try_from(n).unwrap_or(u8::MAX),
     };
     if length < pool.min_length {
-        let says = format!(
+        let message = format!(
             "Unable to allocate subnet with prefix length {length}, minimum allowed prefix is {}.",
             pool.min_length
         );
-        return Err(fault(400, "MinPrefixSubnetAllocationError", says));
+        return Err(fault(400, "MinPrefixSubnetAllocationError", message));
     }
     if length > pool.max_length {
-        let says = format!(
+        let message = format!(
             "Unable to allocate subnet with prefix length {length}, maximum allowed prefix is {}.",
             pool.max_length
         );
-        return Err(fault(400, "MaxPrefixSubnetAllocationError", says));
+        return Err(fault(400, "MaxPrefixSubnetAllocationError", message));
     }
-    let net = match wanted {
+    let net = match requested {
         Some(net)
             if !pool.prefixes.iter().any(|p| p.contains(&net)) || taken.iter().any(|t| overlap(t, &net)) =>
         {
@@ -265,8 +270,8 @@ pub fn cut(
     Ok(net)
 }
 
-fn find_scope<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Scope, Fault> {
-    let found = all.scopes.get(id).filter(|s| eye.scope(all, s));
+fn find_scope<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Scope, Fault> {
+    let found = all.scopes.get(id).filter(|s| visibility.scope(all, s));
     found.ok_or_else(|| fault(404, "AddressScopeNotFound", format!("Address scope {id} could not be found.")))
 }
 fn scope_json(s: &Scope) -> Json {
@@ -282,12 +287,12 @@ fn scope_json(s: &Scope) -> Json {
 }
 /// `GET /v2.0/address-scopes`.
 pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Listing<api::AddressScope> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::of_items(ctx, &[], all.scopes.iter().filter(|s| eye.scope(all, s)).map(scope_json))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    lists::of_items(ctx, &[], all.scopes.iter().filter(|s| visibility.scope(all, s)).map(scope_json))
 }
 /// `GET /v2.0/address-scopes/{id}`.
 pub fn scope(ctx: &Ctx<'_>, state: &State) -> Shown<api::AddressScope> {
-    lists::show(ctx, scope_json(find_scope(&state.network, &Eye::of(ctx), ctx.param("id"))?))
+    lists::show(ctx, scope_json(find_scope(&state.network, &Visibility::of(ctx), ctx.param("id"))?))
 }
 /// `POST /v2.0/address-scopes`.
 pub fn create_scope(
@@ -297,7 +302,7 @@ pub fn create_scope(
 ) -> Creation<api::AddressScope> {
     create_all(body, |new| {
         let shared = new.settings.shared == Some(true);
-        Eye::of(ctx).only_admin("create_address_scope", &[("shared", shared)])?;
+        Visibility::of(ctx).only_admin("create_address_scope", &[("shared", shared)])?;
         let version = match new.ip_version {
             n @ (4 | 6) => n as u8,
             _ => return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6].")),
@@ -315,10 +320,10 @@ pub fn update_scope(
     state: &mut State,
     body: Deferred<Update<api::AddressScopeSettings>>,
 ) -> Shown<api::AddressScope> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut scope = find_scope(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let mut scope = find_scope(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
-    eye.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;
+    visibility.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;
     scope.name = new.name.unwrap_or(scope.name);
     let shared = new.shared.unwrap_or(scope.shared);
     if scope.shared && !shared {
@@ -332,12 +337,12 @@ pub fn update_scope(
 /// `DELETE /v2.0/address-scopes/{id}`.
 pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let id = find_scope(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
+    let id = find_scope(all, &Visibility::of(ctx), ctx.param("id"))?.id.clone();
     if all.pools.by(PoolsBy::Scope(&id)).next().is_some() {
-        let says = format!(
+        let message = format!(
             "Unable to complete operation on address scope {id}. There are one or more subnet pools in use on the address scope."
         );
-        return Err(fault(409, "AddressScopeInUse", says).into());
+        return Err(fault(409, "AddressScopeInUse", message).into());
     }
     all.scopes.remove(&id);
     sharing::forget(all, &id);

@@ -1,11 +1,11 @@
 //! Ports. [`allocate`] gives them their addresses; routers, floating addresses and servers have ports, too.
 
 use crate::addresses::{self, is_taken};
-use crate::eye::{Eye, only};
 use crate::ids::uuid;
 use crate::input::{self, cleared, fault, forbidden, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
+use crate::visibility::{Visibility, only};
 use crate::{dependents, dhcp_options, dns, groups, networks, port_attributes, qos, quotas, subports};
 use cloud_api::network::ports::{self as api, Status};
 use cloud_api::network::trunks::TrunkDetails;
@@ -21,8 +21,8 @@ use http_core::Fault;
 use levels::CloudLevel;
 use serde_json::Map;
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Port, Fault> {
-    let found = all.ports.get(id).filter(|p| eye.port(all, p));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Port, Fault> {
+    let found = all.ports.get(id).filter(|p| visibility.port(all, p));
     found.ok_or_else(|| fault(404, "PortNotFound", format!("Port {id} could not be found.")))
 }
 
@@ -39,9 +39,9 @@ pub fn status(all: &Tables, p: &Port) -> Status {
 pub fn fixed_ips(p: &Port) -> Vec<api::FixedIp> {
     p.ips.iter().map(|f| api::FixedIp { subnet_id: f.subnet.clone(), ip_address: f.address }).collect()
 }
-pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Json {
+pub fn json(all: &Tables, visibility: &Visibility, p: &Port) -> Json {
     let reason = crate::faults::reason(all, &p.host, &p.id).map(str::to_owned);
-    let (vif_type, details) = eye.is_admin.then(|| vif(all, p)).unzip();
+    let (vif_type, details) = visibility.is_admin.then(|| vif(all, p)).unzip();
     let binding = vif_type.map(|vif_type| {
         let mut profile = p.profile.clone();
         profile.extend(p.migrating_to.as_deref().map(|target| ("migrating_to".to_owned(), target.into())));
@@ -53,7 +53,7 @@ pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Json {
         None => details,
     };
     let attributes = port_attributes::of(all, &p.id);
-    let trunk = p.trunk.as_ref().filter(|role| role.vlan.is_none() && eye.owns(&p.project));
+    let trunk = p.trunk.as_ref().filter(|role| role.vlan.is_none() && visibility.owns(&p.project));
     api::Port {
         id: p.id.clone(),
         name: p.name.clone(),
@@ -97,7 +97,7 @@ fn vif(all: &Tables, p: &Port) -> (String, api::VifDetails) {
 
 /// `GET /v2.0/ports`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
     // Asked most often: the ports of some servers, or of some networks.
     let [devices, networks] = ["device_id", "network_id"].map(|key| ctx.request.query_all(key));
     let rows = if !devices.is_empty() && devices.iter().all(|id| !id.is_empty()) {
@@ -105,23 +105,23 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
     } else if !networks.is_empty() {
         all.ports.select(networks.iter().map(|id| PortsBy::Network(id)))
     } else {
-        let in_own = eye.own_networks(all).map(|n| PortsBy::Network(&n.id));
-        eye.select(&all.ports, in_own.chain([PortsBy::Project(eye.project())]))
+        let in_own = visibility.own_networks(all).map(|n| PortsBy::Network(&n.id));
+        visibility.select(&all.ports, in_own.chain([PortsBy::Project(visibility.project())]))
     };
-    lists::of_rows(ctx, &[], &rows, |p| eye.port(all, p).then(|| json(all, &eye, p)))
+    lists::of_rows(ctx, &[], &rows, |p| visibility.port(all, p).then(|| json(all, &visibility, p)))
 }
 /// `GET /v2.0/ports/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Port> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::show(ctx, json(all, &eye, find(all, &eye, ctx.param("id"))?))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    lists::show(ctx, json(all, &visibility, find(all, &visibility, ctx.param("id"))?))
 }
 /// `GET /v2.0/ports/{id}/bindings/{host}`.
 pub fn binding(ctx: &Ctx<'_>, state: &State) -> Shown<api::Binding> {
     let (all, host) = (&state.network, ctx.param("host"));
-    let p = find(all, &Eye::of(ctx), ctx.param("id"))?;
+    let p = find(all, &Visibility::of(ctx), ctx.param("id"))?;
     if p.hosts().all(|bound| bound != host) {
-        let says = format!("Binding for port {} for host {host} could not be found.", p.id);
-        return Err(fault(404, "PortBindingNotFound", says).into());
+        let message = format!("Binding for port {} for host {host} could not be found.", p.id);
+        return Err(fault(404, "PortBindingNotFound", message).into());
     }
     let (vif_type, vif_details) = vif(all, p);
     let binding = api::Binding {
@@ -137,22 +137,22 @@ pub fn binding(ctx: &Ctx<'_>, state: &State) -> Shown<api::Binding> {
 
 /// An address that a port shall have: in this subnet, this one, or both.
 #[derive(Clone, Debug, Default)]
-pub struct Wish {
+pub struct IpRequest {
     pub subnet: Option<String>,
     pub address: Option<IpAddr>,
 }
 
-pub fn wishes(list: Option<Vec<api::FixedIpSetting>>) -> Result<Option<Vec<Wish>>, Fault> {
+pub fn parse_ip_requests(list: Option<Vec<api::FixedIpSetting>>) -> Result<Option<Vec<IpRequest>>, Fault> {
     let one = |new: api::FixedIpSetting| match (new.subnet_id, new.ip_address) {
         (None, None) => Err(invalid("IP allocation requires subnet_id or ip_address")),
-        (subnet, address) => Ok(Wish { subnet, address }),
+        (subnet, address) => Ok(IpRequest { subnet, address }),
     };
     list.map(|list| list.into_iter().map(one).collect()).transpose()
 }
 
 /// The port that addresses are for.
 #[derive(Clone, Copy, Debug)]
-pub struct Taker<'a> {
+pub struct IpOwner<'a> {
     pub network: &'a str,
     pub owner: &'a str,
     pub mac: &'a str,
@@ -160,7 +160,7 @@ pub struct Taker<'a> {
     pub has: &'a [Fixed],
 }
 
-fn dice(ctx: &Ctx<'_>) -> u64 {
+fn random_u64(ctx: &Ctx<'_>) -> u64 {
     ctx.random()[..8].iter().fold(0, |n, b| n << 8 | u64::from(*b))
 }
 
@@ -169,8 +169,8 @@ fn dice(ctx: &Ctx<'_>) -> u64 {
 pub fn allocate(
     ctx: &Ctx<'_>,
     all: &Tables,
-    to: Taker<'_>,
-    wishes: Option<&[Wish]>,
+    to: IpOwner<'_>,
+    ip_requests: Option<&[IpRequest]>,
 ) -> Result<Vec<Fixed>, Fault> {
     let fits = |s: &&Subnet| s.service_types.is_empty() || s.service_types.iter().any(|t| t == to.owner);
     let subnets: Vec<&Subnet> = all.subnets.by(SubnetsBy::Network(to.network)).filter(fits).collect();
@@ -183,10 +183,10 @@ pub fn allocate(
             format!("No more IP addresses available on network {}.", to.network),
         )
     };
-    match wishes {
-        Some(wishes) => {
-            for wish in wishes {
-                let fixed = granted(ctx, all, to, &subnets, wish, is_router, &ips)?;
+    match ip_requests {
+        Some(ip_requests) => {
+            for ip_request in ip_requests {
+                let fixed = granted(ctx, all, to, &subnets, ip_request, is_router, &ips)?;
                 if !ips.contains(&fixed) {
                     ips.push(fixed);
                 }
@@ -196,7 +196,8 @@ pub fn allocate(
             for is_v6 in [false, true] {
                 let mut these = subnets.iter().filter(|s| s.is_v6() == is_v6 && !s.is_auto()).peekable();
                 if these.peek().is_some() {
-                    let free = |s: &&&Subnet| addresses::free(all, s, dice(ctx)).map(|a| (s.id.clone(), a));
+                    let free =
+                        |s: &&&Subnet| addresses::free(all, s, random_u64(ctx)).map(|a| (s.id.clone(), a));
                     let (subnet, address) = these.find_map(|s| free(&s)).ok_or_else(full)?;
                     ips.push(Fixed { subnet, address });
                 }
@@ -217,13 +218,13 @@ pub fn allocate(
 fn granted(
     ctx: &Ctx<'_>,
     all: &Tables,
-    to: Taker<'_>,
+    to: IpOwner<'_>,
     subnets: &[&Subnet],
-    wish: &Wish,
+    ip_request: &IpRequest,
     is_router: bool,
     given: &[Fixed],
 ) -> Result<Fixed, Fault> {
-    let subnet = match (&wish.subnet, wish.address) {
+    let subnet = match (&ip_request.subnet, ip_request.address) {
         (Some(id), _) => subnets.iter().find(|s| s.id == *id).ok_or_else(|| {
             invalid(format!(
                 "Failed to create port on network {}, because fixed_ips included invalid subnet {id}",
@@ -231,20 +232,21 @@ fn granted(
             ))
         })?,
         (None, Some(a)) => subnets.iter().find(|s| s.cidr.contains(&a)).ok_or_else(|| {
-            let says =
+            let message =
                 format!("IP address {a} is not a valid IP for any of the subnets on the specified network.");
-            fault(400, "InvalidIpForNetwork", says)
+            fault(400, "InvalidIpForNetwork", message)
         })?,
         (None, None) => return Err(invalid("IP allocation requires subnet_id or ip_address")),
     };
     let fixed = |address| Fixed { subnet: subnet.id.clone(), address };
-    let Some(a) = wish.address else {
+    let Some(a) = ip_request.address else {
         if subnet.is_auto() && !is_router {
             return Ok(fixed(addresses::of_mac(&subnet.cidr, to.mac)));
         }
         let old = to.has.iter().find(|f| f.subnet == subnet.id && !given.contains(f));
-        let free =
-            || addresses::free(all, subnet, dice(ctx)).filter(|a| given.iter().all(|g| g.address != *a));
+        let free = || {
+            addresses::free(all, subnet, random_u64(ctx)).filter(|a| given.iter().all(|g| g.address != *a))
+        };
         return old.map(|f| f.address).or_else(free).map(fixed).ok_or_else(|| {
             fault(
                 409,
@@ -271,8 +273,8 @@ fn granted(
     }
     let is_own = to.has.iter().any(|f| f.address == a);
     if !is_own && is_taken(all, to.network, a) {
-        let says = format!("IP address {a} already allocated in subnet {}", subnet.id);
-        return Err(fault(409, "IpAddressAlreadyAllocated", says));
+        let message = format!("IP address {a} already allocated in subnet {}", subnet.id);
+        return Err(fault(409, "IpAddressAlreadyAllocated", message));
     }
     Ok(fixed(a))
 }
@@ -322,12 +324,12 @@ fn pairs(list: Vec<api::AddressPairSetting>, own: &str) -> Result<Vec<Pair>, Fau
         };
         let pair = Pair { mac, net: input::net("allowed_address_pairs", &item.ip_address)? };
         if pairs.contains(&pair) {
-            let says = format!(
+            let message = format!(
                 "Request contains duplicate address pair: mac_address {} ip_address {}.",
                 pair.mac,
                 port_attributes::canonical(&pair.net)
             );
-            return Err(fault(400, "DuplicateAddressPairInRequest", says));
+            return Err(fault(400, "DuplicateAddressPairInRequest", message));
         }
         pairs.push(pair);
     }
@@ -335,10 +337,15 @@ fn pairs(list: Vec<api::AddressPairSetting>, own: &str) -> Result<Vec<Pair>, Fau
 }
 
 /// The fields that not every owner of a port may set.
-fn check_rights(all: &Tables, eye: &Eye, p: &Port, new: &api::PortSettings) -> Result<(), Fault> {
-    let owns_network = all.networks.get(&p.network).is_some_and(|n| eye.owns(&n.project));
+fn check_rights(
+    all: &Tables,
+    visibility: &Visibility,
+    p: &Port,
+    new: &api::PortSettings,
+) -> Result<(), Fault> {
+    let owns_network = all.networks.get(&p.network).is_some_and(|n| visibility.owns(&n.project));
     let binds = new.host_id.as_ref().is_some_and(|host| host.is_some() || !p.host.is_empty());
-    eye.only_admin(
+    visibility.only_admin(
         "update_port",
         &[("binding:host_id", binds), ("binding:profile", matches!(new.profile, Some(Some(_))))],
     )?;
@@ -359,20 +366,20 @@ fn check_rights(all: &Tables, eye: &Eye, p: &Port, new: &api::PortSettings) -> R
 fn set(
     ctx: &Ctx<'_>,
     all: &mut Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     p: &mut Port,
     new: api::PortSettings,
 ) -> Result<(), Fault> {
-    check_rights(all, eye, p, &new)?;
+    check_rights(all, visibility, p, &new)?;
     dhcp_options::merge(&mut p.dhcp_options, new.extra_dhcp_opts)?;
-    qos::assign(all, eye, new.qos_policy_id, &mut p.qos_policy)?;
+    qos::assign(all, visibility, new.qos_policy_id, &mut p.qos_policy)?;
     rename(new.naming, &mut p.name, &mut p.meta);
-    let place = (p.device.clone(), p.owner.clone(), p.host.clone());
-    p.device = new.device_id.unwrap_or_else(|| place.0.clone());
-    p.owner = new.device_owner.unwrap_or_else(|| place.1.clone());
-    p.host = new.host_id.map_or_else(|| place.2.clone(), Option::unwrap_or_default);
-    p.wired &= p.host == place.2;
-    let has_moved = (&p.device, &p.owner, &p.host) != (&place.0, &place.1, &place.2);
+    let binding = (p.device.clone(), p.owner.clone(), p.host.clone());
+    p.device = new.device_id.unwrap_or_else(|| binding.0.clone());
+    p.owner = new.device_owner.unwrap_or_else(|| binding.1.clone());
+    p.host = new.host_id.map_or_else(|| binding.2.clone(), Option::unwrap_or_default);
+    p.wired &= p.host == binding.2;
+    let has_moved = (&p.device, &p.owner, &p.host) != (&binding.0, &binding.1, &binding.2);
     if has_moved && (p.subport().is_some() || p.is_own()) {
         check_no_trunk(p)?;
     }
@@ -383,11 +390,11 @@ fn set(
     if let Some(text) = &new.mac_address {
         let mac = input::mac("mac_address", text)?;
         if mac != p.mac && all.ports.by(PortsBy::Mac(&p.network, &mac)).next().is_some() {
-            let says = format!(
+            let message = format!(
                 "Unable to complete operation for network {}. The mac address {mac} is in use.",
                 p.network
             );
-            return Err(fault(409, "MacAddressInUse", says));
+            return Err(fault(409, "MacAddressInUse", message));
         }
         p.mac = mac;
     }
@@ -395,7 +402,7 @@ fn set(
         None | Some("normal") => {}
         Some(kind) => return Err(invalid(format!("no host of this cloud has ports of vnic_type '{kind}'"))),
     }
-    if let Some(profile) = new.profile.filter(|_| eye.is_admin) {
+    if let Some(profile) = new.profile.filter(|_| visibility.is_admin) {
         p.profile = profile.unwrap_or_default();
     }
     p.security = new.port_security_enabled.unwrap_or(p.security);
@@ -404,7 +411,7 @@ fn set(
             groups::ensure_default(all, &p.project, ctx.now);
         }
         for id in &ids {
-            groups::find(all, eye, id)?;
+            groups::find(all, visibility, id)?;
         }
         p.groups = input::distinct("security_groups", ids)?;
         groups::check_alike(all, &p.groups)?;
@@ -419,13 +426,13 @@ fn set(
         return Err(input::absent("QoS on the ports of routers"));
     }
     if !p.security && !p.groups.is_empty() {
-        let says =
+        let message =
             "Port security must be enabled and port must have an IP address in order to use security groups.";
-        return Err(fault(400, "PortSecurityAndIPRequiredForSecurityGroups", says));
+        return Err(fault(400, "PortSecurityAndIPRequiredForSecurityGroups", message));
     }
     if !p.security && !p.pairs.is_empty() {
-        let says = "Port Security must be enabled in order to have allowed address pairs on a port.";
-        return Err(fault(409, "AddressPairAndPortSecurityRequired", says));
+        let message = "Port Security must be enabled in order to have allowed address pairs on a port.";
+        return Err(fault(409, "AddressPairAndPortSecurityRequired", message));
     }
     Ok(())
 }
@@ -441,22 +448,22 @@ pub fn check_no_trunk(p: &Port) -> Result<(), Fault> {
 }
 
 /// Only the owner of a network chooses addresses in it. Others could take that of its gateway.
-pub fn check_wishes<'w>(
+pub fn check_ip_requests<'w>(
     all: &Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     p: &Port,
-    wishes: impl Iterator<Item = &'w Wish>,
+    ip_requests: impl Iterator<Item = &'w IpRequest>,
 ) -> Result<(), Fault> {
-    let chooses = wishes.filter_map(|w| w.address).any(|a| p.ips.iter().all(|f| f.address != a));
-    if chooses && !all.networks.get(&p.network).is_some_and(|n| eye.owns(&n.project)) {
-        let says = "rule:create_port:fixed_ips:ip_address is disallowed by policy";
-        return Err(fault(403, "PolicyNotAuthorized", says));
+    let chooses = ip_requests.filter_map(|w| w.address).any(|a| p.ips.iter().all(|f| f.address != a));
+    if chooses && !all.networks.get(&p.network).is_some_and(|n| visibility.owns(&n.project)) {
+        let message = "rule:create_port:fixed_ips:ip_address is disallowed by policy";
+        return Err(fault(403, "PolicyNotAuthorized", message));
     }
     Ok(())
 }
 
 /// The checks that need more than the network's tables.
-fn check_request(state: &State, eye: &Eye, new: &api::PortSettings) -> Result<(), Fault> {
+fn check_request(state: &State, visibility: &Visibility, new: &api::PortSettings) -> Result<(), Fault> {
     if !new.extra_dhcp_opts.is_empty() {
         state.check_level(CloudLevel::V2, "extra DHCP options")?;
     }
@@ -467,7 +474,7 @@ fn check_request(state: &State, eye: &Eye, new: &api::PortSettings) -> Result<()
     let Some(id) = &new.device_id else { return Ok(()) };
     let router = state.network.routers.get(id).map(|r| &r.project);
     let owner = router.or(state.compute.servers.get(id).map(|s| &s.project));
-    if owner.is_some_and(|project| !eye.owns(project)) {
+    if owner.is_some_and(|project| !visibility.owns(project)) {
         return Err(fault(
             403,
             "DeviceIDNotOwnedByTenant",
@@ -477,35 +484,40 @@ fn check_request(state: &State, eye: &Eye, new: &api::PortSettings) -> Result<()
     Ok(())
 }
 
-fn create_one(ctx: &Ctx<'_>, state: &mut State, eye: &Eye, body: api::NewPort) -> Result<Json, Fault> {
+fn create_one(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    visibility: &Visibility,
+    body: api::NewPort,
+) -> Result<Json, Fault> {
     let api::NewPort { mut settings, owner, network_id } = body;
-    check_request(state, eye, &settings)?;
+    check_request(state, visibility, &settings)?;
     let (all, project) = (&mut state.network, input::project(ctx, &owner)?);
-    let network = networks::find(all, eye, &network_id)?.clone();
-    if !eye.owns(&network.project) && !eye.shares(all, &network) {
+    let network = networks::find(all, visibility, &network_id)?.clone();
+    if !visibility.owns(&network.project) && !visibility.shares(all, &network) {
         return Err(forbidden("create_port"));
     }
     quotas::check(all, &project, "port", 1)?;
     let mut p = new(ctx, all, &project, &network.id, "", "");
     p.security = network.port_security;
-    let (wishes, has_groups) =
-        (wishes(settings.fixed_ips.take())?, matches!(settings.security_groups, Some(Some(_))));
+    let (ip_requests, has_groups) =
+        (parse_ip_requests(settings.fixed_ips.take())?, matches!(settings.security_groups, Some(Some(_))));
     port_attributes::apply(state, &p, &settings)?;
     let all = &mut state.network;
-    set(ctx, all, eye, &mut p, settings)?;
+    set(ctx, all, visibility, &mut p, settings)?;
     if p.security && !has_groups && !p.is_own() {
         p.groups = vec![groups::ensure_default(all, &project, ctx.now)];
     }
-    check_wishes(all, eye, &p, wishes.iter().flatten())?;
-    let to = Taker { network: &network.id, owner: &p.owner, mac: &p.mac, has: &[] };
-    p.ips = allocate(ctx, all, to, wishes.as_deref())?;
-    let value = json(all, eye, &p);
+    check_ip_requests(all, visibility, &p, ip_requests.iter().flatten())?;
+    let to = IpOwner { network: &network.id, owner: &p.owner, mac: &p.mac, has: &[] };
+    p.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
+    let value = json(all, visibility, &p);
     dependents::store_port(all, p)?;
     Ok(value)
 }
 /// `POST /v2.0/ports`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewPort>) -> Creation<api::Port> {
-    create_all(body, |new| create_one(ctx, state, &Eye::of(ctx), new))
+    create_all(body, |new| create_one(ctx, state, &Visibility::of(ctx), new))
 }
 
 /// `PUT /v2.0/ports/{id}`.
@@ -514,27 +526,28 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::PortSettings>>,
 ) -> Shown<api::Port> {
-    let eye = Eye::of(ctx);
-    let mut p = find(&state.network, &eye, ctx.param("id"))?.clone();
+    let visibility = Visibility::of(ctx);
+    let mut p = find(&state.network, &visibility, ctx.param("id"))?.clone();
     let Update(mut settings) = body.0?;
-    check_request(state, &eye, &settings)?;
+    check_request(state, &visibility, &settings)?;
     port_attributes::apply(state, &p, &settings)?;
     let (all, mac) = (&mut state.network, p.mac.clone());
-    let wishes = wishes(settings.fixed_ips.take())?;
-    set(ctx, all, &eye, &mut p, settings)?;
-    check_wishes(all, &eye, &p, wishes.iter().flatten())?;
-    if wishes.is_some() || p.mac != mac {
-        let keep = |f: &Fixed| Wish { subnet: Some(f.subnet.clone()), address: Some(f.address) };
+    let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
+    set(ctx, all, &visibility, &mut p, settings)?;
+    check_ip_requests(all, &visibility, &p, ip_requests.iter().flatten())?;
+    if ip_requests.is_some() || p.mac != mac {
+        let keep = |f: &Fixed| IpRequest { subnet: Some(f.subnet.clone()), address: Some(f.address) };
         let is_auto = |f: &&Fixed| all.subnets.get(&f.subnet).is_none_or(Subnet::is_auto);
-        let wishes = wishes.unwrap_or_else(|| p.ips.iter().filter(|f| !is_auto(f)).map(keep).collect());
-        let to = Taker { network: &p.network, owner: &p.owner, mac: &p.mac, has: &p.ips };
-        let ips = allocate(ctx, all, to, Some(&wishes))?;
+        let ip_requests =
+            ip_requests.unwrap_or_else(|| p.ips.iter().filter(|f| !is_auto(f)).map(keep).collect());
+        let to = IpOwner { network: &p.network, owner: &p.owner, mac: &p.mac, has: &p.ips };
+        let ips = allocate(ctx, all, to, Some(&ip_requests))?;
         p.ips = ips;
     }
     p.meta.touch(ctx.now);
     crate::balancer_ports::check_change(state, &p.id, Some(&p))?;
     let all = &mut state.network;
-    let value = json(all, &eye, &p);
+    let value = json(all, &visibility, &p);
     dependents::store_port(all, p)?;
     drop_lost_targets(all, ctx.param("id"));
     Ok(Success::new(value))
@@ -569,7 +582,7 @@ pub fn remove(all: &mut Tables, id: &str) {
 /// `DELETE /v2.0/ports/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let p = find(all, &Eye::of(ctx), ctx.param("id"))?;
+    let p = find(all, &Visibility::of(ctx), ctx.param("id"))?;
     check_no_trunk(p)?;
     let id = p.id.clone();
     let is_needed = match &*p.owner {
@@ -578,9 +591,9 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         _ => false,
     };
     if is_needed {
-        let says =
+        let message =
             format!("Port {id} cannot be deleted directly via the port API: has device owner {}.", p.owner);
-        return Err(fault(409, "ServicePortInUse", says).into());
+        return Err(fault(409, "ServicePortInUse", message).into());
     }
     crate::balancer_ports::check_change(state, &id, None)?;
     remove(&mut state.network, &id);

@@ -1,9 +1,9 @@
 //! QoS policies and their limits of bandwidth. Administrators make them; projects apply those that they see.
 
-use crate::eye::Eye;
 use crate::input::{self, fault};
 use crate::lists;
 use crate::sharing;
+use crate::visibility::Visibility;
 use cloud_api::network::qos as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
@@ -19,25 +19,25 @@ use types::Utime;
 
 const BANDWIDTH_LIMIT: &str = "bandwidth_limit";
 
-pub fn find<'t>(all: &'t Tables, eye: &Eye, id: &str) -> Result<&'t QosPolicy, Fault> {
-    let found = all.qos.get(id).filter(|policy| eye.qos(all, policy));
+pub fn find<'t>(all: &'t Tables, visibility: &Visibility, id: &str) -> Result<&'t QosPolicy, Fault> {
+    let found = all.qos.get(id).filter(|policy| visibility.qos(all, policy));
     found.ok_or_else(|| fault(404, "QosPolicyNotFound", format!("QoS policy {id} could not be found.")))
 }
 
 /// Applies a request's `qos_policy_id` to the field of a port or network.
 pub fn assign(
     all: &Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     new: Option<Option<String>>,
     field: &mut Option<String>,
 ) -> Result<(), Fault> {
     let Some(new) = new.filter(|new| new != field) else { return Ok(()) };
     // This is how an administrator imposes a limit.
-    if let Some(old) = field.as_deref().filter(|old| find(all, eye, old).is_err()) {
-        let says = format!("Failed to remove provided policy {old} because you are not authorized.");
-        return Err(fault(403, "PolicyRemoveAuthorizationError", says));
+    if let Some(old) = field.as_deref().filter(|old| find(all, visibility, old).is_err()) {
+        let message = format!("Failed to remove provided policy {old} because you are not authorized.");
+        return Err(fault(403, "PolicyRemoveAuthorizationError", message));
     }
-    *field = new.map(|id| find(all, eye, &id)).transpose()?.map(|policy| policy.id.clone());
+    *field = new.map(|id| find(all, visibility, &id)).transpose()?.map(|policy| policy.id.clone());
     Ok(())
 }
 
@@ -57,7 +57,7 @@ fn rule(rule: &BandwidthRule) -> api::Rule {
     api::Rule { id: rule.id.clone(), max_kbps: rule.kbps, max_burst_kbps: rule.burst_kbits, direction }
 }
 
-fn json(all: &Tables, eye: &Eye, p: &QosPolicy) -> Json {
+fn json(all: &Tables, visibility: &Visibility, p: &QosPolicy) -> Json {
     let rules = p.rules.iter().map(|r| api::PolicyRule {
         rule: rule(r),
         qos_policy_id: p.id.clone(),
@@ -69,7 +69,7 @@ fn json(all: &Tables, eye: &Eye, p: &QosPolicy) -> Json {
         tenant_id: p.project.clone(),
         name: p.name.clone(),
         description: p.meta.description.clone(),
-        shared: p.shared || eye.is_granted(all, &p.id),
+        shared: p.shared || visibility.is_granted(all, &p.id),
         is_default: p.is_default,
         rules: rules.collect(),
         tags: p.meta.tags.clone(),
@@ -82,21 +82,22 @@ fn json(all: &Tables, eye: &Eye, p: &QosPolicy) -> Json {
 
 /// `GET /v2.0/qos/policies`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Policy>>, Halt> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let owners =
-        sharing::granted(all, eye.project()).filter_map(|id| all.qos.get(id)).map(|p| p.project.as_str());
-    let keys = owners.chain([eye.project()]).map(QosBy::Project).chain([QosBy::Shared]);
-    let render = |p: &QosPolicy| eye.qos(all, p).then(|| json(all, &eye, p));
-    lists::of_rows(ctx, &[], &eye.select(&all.qos, keys), render)
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let owners = sharing::granted(all, visibility.project())
+        .filter_map(|id| all.qos.get(id))
+        .map(|p| p.project.as_str());
+    let keys = owners.chain([visibility.project()]).map(QosBy::Project).chain([QosBy::Shared]);
+    let render = |p: &QosPolicy| visibility.qos(all, p).then(|| json(all, &visibility, p));
+    lists::of_rows(ctx, &[], &visibility.select(&all.qos, keys), render)
 }
 
 fn named<'t>(ctx: &Ctx<'_>, state: &'t State) -> Result<&'t QosPolicy, Fault> {
-    find(&state.network, &Eye::of(ctx), ctx.param("id"))
+    find(&state.network, &Visibility::of(ctx), ctx.param("id"))
 }
 
 /// `GET /v2.0/qos/policies/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::Policy>>, Halt> {
-    lists::show(ctx, json(&state.network, &Eye::of(ctx), named(ctx, state)?))
+    lists::show(ctx, json(&state.network, &Visibility::of(ctx), named(ctx, state)?))
 }
 
 fn store(ctx: &Ctx<'_>, all: &mut Tables, mut p: QosPolicy, new: api::PolicySettings) -> Result<Json, Fault> {
@@ -108,10 +109,10 @@ fn store(ctx: &Ctx<'_>, all: &mut Tables, mut p: QosPolicy, new: api::PolicySett
     p.shared = new.shared.unwrap_or(p.shared);
     p.is_default = new.is_default.unwrap_or(p.is_default);
     if p.is_default && all.qos.by(QosBy::Default(&p.project)).any(|other| other.id != p.id) {
-        let says = format!("A default QoS policy exists for project {}.", p.project);
-        return Err(fault(409, "QoSPolicyDefaultAlreadyExists", says));
+        let message = format!("A default QoS policy exists for project {}.", p.project);
+        return Err(fault(409, "QoSPolicyDefaultAlreadyExists", message));
     }
-    let rendered = json(all, &Eye::of(ctx), &p);
+    let rendered = json(all, &Visibility::of(ctx), &p);
     all.qos.put(p);
     Ok(rendered)
 }
@@ -194,11 +195,11 @@ fn store_rule(
     (r.kbps, r.burst_kbits) = (number(new.max_kbps, r.kbps), number(new.max_burst_kbps, r.burst_kbits));
     r.ingress = new.direction.map_or(r.ingress, |direction| direction == api::Direction::Ingress);
     if let Some(other) = policy.rules.iter().find(|other| other.ingress == r.ingress) {
-        let says = format!(
+        let message = format!(
             "Rule {BANDWIDTH_LIMIT} conflicts with rule {} which already exists in QoS Policy {}.",
             other.id, policy.id
         );
-        return Err(fault(409, "QoSRulesConflict", says));
+        return Err(fault(409, "QoSRulesConflict", message));
     }
     let rendered = rule(&r).json();
     policy.rules.push(r);
@@ -249,8 +250,8 @@ pub fn rule_types(ctx: &Ctx<'_>, _: &State) -> Result<Success<Page<api::RuleType
 /// `GET /v2.0/qos/rule-types/{name}`.
 pub fn rule_type(ctx: &Ctx<'_>, _: &State) -> Result<Success<One<api::RuleType>>, Halt> {
     if ctx.param("name") != BANDWIDTH_LIMIT {
-        let says = format!("This cloud has only the QoS rule type {BANDWIDTH_LIMIT}.");
-        return Err(fault(404, "HTTPNotFound", says).into());
+        let message = format!("This cloud has only the QoS rule type {BANDWIDTH_LIMIT}.");
+        return Err(fault(404, "HTTPNotFound", message).into());
     }
     let parameter = |name: &str, of_type: &str, parameter_values| api::Parameter {
         parameter_name: name.to_owned(),

@@ -98,10 +98,10 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown
         }
         let used = used(all, project, &name);
         if checks_usage && (0..used).contains(&limit) {
-            let says = format!(
+            let message = format!(
                 "Quota limit {limit} for {name} must be greater than or equal to already used {used}"
             );
-            return Err(bad(says).into());
+            return Err(bad(message).into());
         }
         quota.limits.insert(name, limit);
     }
@@ -112,8 +112,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let project = ctx.param("project_id");
     if !state.network.quotas.remove(project) {
-        let says = format!("Quota for tenant {project} could not be found.");
-        return Err(fault(404, "TenantQuotaNotFound", says).into());
+        let message = format!("Quota for tenant {project} could not be found.");
+        return Err(fault(404, "TenantQuotaNotFound", message).into());
     }
     Ok(NoContent::EMPTY)
 }

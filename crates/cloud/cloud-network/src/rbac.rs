@@ -3,12 +3,12 @@
 //! The fields `shared` and `router:external` mean a policy for all projects. Where none is stored, it is
 //! derived from the field, so resources of format level 1 have theirs.
 
-use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, fault, forbidden, invalid};
 use crate::lists;
 use crate::quotas;
 use crate::sharing::{check_unused, is_stored, owner};
+use crate::visibility::Visibility;
 use cloud_api::network::rbac as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
@@ -19,10 +19,10 @@ use http_core::Fault;
 use levels::CloudLevel;
 
 /// The policies that the fields of the caller's resources stand for.
-fn derived(all: &Tables, eye: &Eye) -> Vec<RbacPolicy> {
+fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
     let mut policies = Vec::new();
     let mut add = |object_type, object: &String, project: &String, access| {
-        if !eye.owns(project) || is_stored(all, object, access, ALL_PROJECTS) {
+        if !visibility.owns(project) || is_stored(all, object, access, ALL_PROJECTS) {
             return;
         }
         // One that has got another target is stored under its id.
@@ -106,7 +106,7 @@ fn replace(
     }
     if let Some(new) = new {
         let is_for_all = new.target == ALL_PROJECTS;
-        if (is_for_all || new.access == Access::External) && !Eye::of(ctx).is_admin {
+        if (is_for_all || new.access == Access::External) && !Visibility::of(ctx).is_admin {
             return Err(forbidden("create_rbac_policy:target_tenant"));
         }
         if is_for_all && open || is_stored(all, &new.object, new.access, &new.target) {
@@ -152,18 +152,18 @@ fn json(p: &RbacPolicy) -> Json {
 }
 
 fn find(ctx: &Ctx<'_>, all: &Tables) -> Result<RbacPolicy, Fault> {
-    let (eye, id) = (Eye::of(ctx), ctx.param("id"));
-    let stored = all.rbac.get(id).filter(|p| eye.owns(&p.project)).cloned();
-    stored.or_else(|| derived(all, &eye).into_iter().find(|p| p.id == id)).ok_or_else(|| {
+    let (visibility, id) = (Visibility::of(ctx), ctx.param("id"));
+    let stored = all.rbac.get(id).filter(|p| visibility.owns(&p.project)).cloned();
+    stored.or_else(|| derived(all, &visibility).into_iter().find(|p| p.id == id)).ok_or_else(|| {
         fault(404, "RbacPolicyNotFound", format!("RBAC policy of type unknown with ID {id} not found"))
     })
 }
 
 /// `GET /v2.0/rbac-policies`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::RbacPolicy>>, Halt> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let derived = derived(all, &eye);
-    let stored = eye.select(&all.rbac, [RbacBy::Project(eye.project())]);
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let derived = derived(all, &visibility);
+    let stored = visibility.select(&all.rbac, [RbacBy::Project(visibility.project())]);
     let mut policies: Vec<&RbacPolicy> = stored.seek(None, true).chain(&derived).collect();
     policies.sort_by_key(|p| &p.id);
     lists::of_items(ctx, &[], policies.into_iter().map(json))
@@ -187,7 +187,7 @@ pub fn create(
     if access == Access::External && object_type != ObjectType::Network {
         return Err(invalid("only networks have the action access_as_external").into());
     }
-    if !owner(all, object_type, &new.object_id).is_some_and(|project| Eye::of(ctx).owns(project)) {
+    if !owner(all, object_type, &new.object_id).is_some_and(|project| Visibility::of(ctx).owns(project)) {
         let what = new.object_type.as_str();
         return Err(
             invalid(format!("{what} {} does not exist, or is another project's", new.object_id)).into()

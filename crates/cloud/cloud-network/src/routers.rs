@@ -1,21 +1,21 @@
 //! Routers: their interfaces in subnets, and their gateway.
 
 use crate::addresses::overlap;
-use crate::dependents::{self, check_ways};
-use crate::eye::Eye;
+use crate::dependents::{self, check_extra_routes};
 use crate::ids::uuid;
 use crate::input::{self, bad_of, cleared, fault};
 use crate::lists::{self, Listing, Shown};
-use crate::ports::{self, Taker, Wish, allocate};
+use crate::ports::{self, IpOwner, IpRequest, allocate};
 use crate::standard::{Creation, create_all, rename, standard};
+use crate::visibility::Visibility;
 use crate::{networks, quotas, subnets};
 use cloud_api::network::ports::Status;
 use cloud_api::network::{Create, Resource, Update, routers as api};
 use cloud_api::{Json, NoContent, Success};
 use cloud_route::Deferred;
 use cloud_state::network::{
-    FloatingBy, ForwardingsBy, Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables,
-    Way,
+    FloatingBy, ForwardingsBy, Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, StaticRoute,
+    Subnet, Tables,
 };
 use cloud_state::{Ctx, Halt, State};
 use core::net::IpAddr;
@@ -23,8 +23,8 @@ use http_core::Fault;
 
 pub const GATEWAY: &str = "network:router_gateway";
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Router, Fault> {
-    let found = all.routers.get(id).filter(|r| eye.router(r));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Router, Fault> {
+    let found = all.routers.get(id).filter(|r| visibility.router(r));
     found.ok_or_else(|| fault(404, "RouterNotFound", format!("Router {id} could not be found")))
 }
 /// Its ports in subnets of projects.
@@ -32,7 +32,7 @@ pub fn interfaces<'s>(all: &'s Tables, router: &str) -> impl Iterator<Item = &'s
     all.ports.by(PortsBy::Device(router)).filter(|p| p.owner == INTERFACE)
 }
 
-fn json(all: &Tables, eye: &Eye, r: &Router) -> Json {
+fn json(all: &Tables, visibility: &Visibility, r: &Router) -> Json {
     let gateway = r.gateway.as_ref().map(|g| api::Gateway {
         network_id: g.network.clone(),
         external_fixed_ips: all.ports.get(&g.port).map(ports::fixed_ips).unwrap_or_default(),
@@ -48,10 +48,10 @@ fn json(all: &Tables, eye: &Eye, r: &Router) -> Json {
         external_gateway_info: gateway,
         availability_zones: Vec::new(),
         availability_zone_hints: Vec::new(),
-        routes: subnets::routes(&r.ways),
+        routes: subnets::routes(&r.routes),
         flavor_id: (),
-        distributed: eye.is_admin.then_some(false),
-        ha: eye.is_admin.then_some(false),
+        distributed: visibility.is_admin.then_some(false),
+        ha: visibility.is_admin.then_some(false),
         standard: standard(&r.meta, &r.project),
     }
     .json()
@@ -59,14 +59,14 @@ fn json(all: &Tables, eye: &Eye, r: &Router) -> Json {
 
 /// `GET /v2.0/routers`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Router> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let rows = eye.select(&all.routers, [RoutersBy::Project(eye.project())]);
-    lists::of_rows(ctx, &[], &rows, |r| eye.router(r).then(|| json(all, &eye, r)))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let rows = visibility.select(&all.routers, [RoutersBy::Project(visibility.project())]);
+    lists::of_rows(ctx, &[], &rows, |r| visibility.router(r).then(|| json(all, &visibility, r)))
 }
 /// `GET /v2.0/routers/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Router> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::show(ctx, json(all, &eye, find(all, &eye, ctx.param("id"))?))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    lists::show(ctx, json(all, &visibility, find(all, &visibility, ctx.param("id"))?))
 }
 
 /// The guests' addresses that a router's floating addresses lead to.
@@ -77,11 +77,11 @@ fn floating_targets<'t>(all: &'t Tables, router: &str) -> impl Iterator<Item = I
 fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
     let Some(g) = &r.gateway else { return Ok(()) };
     if floating_targets(all, &r.id).next().is_some() {
-        let says = format!(
+        let message = format!(
             "Gateway cannot be updated for router {}, since a gateway to external network {} is required by one or more floating IPs.",
             r.id, g.network
         );
-        return Err(fault(409, "RouterExternalGatewayInUseByFloatingIp", says));
+        return Err(fault(409, "RouterExternalGatewayInUseByFloatingIp", message));
     }
     ports::remove(all, &g.port);
     r.gateway = None;
@@ -91,7 +91,7 @@ fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
 fn set_gateway(
     ctx: &Ctx<'_>,
     all: &mut Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     r: &mut Router,
     info: Option<api::GatewaySettings>,
 ) -> Result<(), Fault> {
@@ -104,12 +104,12 @@ fn set_gateway(
         return Err(input::absent("QoS on the gateways of routers"));
     }
     let chosen = [("external_fixed_ips", external_fixed_ips.is_some()), ("enable_snat", snat.is_some())];
-    eye.only_admin("update_router:external_gateway_info", &chosen)?;
-    let network = networks::find(all, eye, &network_id)?.clone();
-    if !eye.has_as_external(all, &network) {
+    visibility.only_admin("update_router:external_gateway_info", &chosen)?;
+    let network = networks::find(all, visibility, &network_id)?.clone();
+    if !visibility.has_as_external(all, &network) {
         return Err(bad_of("router", format!("Network {} is not an external network", network.id)));
     }
-    let wishes = ports::wishes(external_fixed_ips)?.filter(|w| !w.is_empty());
+    let ip_requests = ports::parse_ip_requests(external_fixed_ips)?.filter(|w| !w.is_empty());
     let same = r.gateway.clone().filter(|g| g.network == network.id);
     let mut port = match &same {
         Some(g) => all.ports.get(&g.port).cloned(),
@@ -120,19 +120,19 @@ fn set_gateway(
     }
     let is_new = port.is_none();
     let port = port.get_or_insert_with(|| ports::new(ctx, all, "", &network.id, GATEWAY, &r.id));
-    if is_new || wishes.is_some() {
-        let to = Taker { network: &network.id, owner: GATEWAY, mac: &port.mac, has: &port.ips };
-        port.ips = allocate(ctx, all, to, wishes.as_deref())?;
+    if is_new || ip_requests.is_some() {
+        let to = IpOwner { network: &network.id, owner: GATEWAY, mac: &port.mac, has: &port.ips };
+        port.ips = allocate(ctx, all, to, ip_requests.as_deref())?;
         port.host.clone_from(&r.host);
     }
     let gateway_subnets: Vec<&Subnet> = port.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)).collect();
     for s in interfaces(all, &r.id).flat_map(|p| &p.ips).filter_map(|f| all.subnets.get(&f.subnet)) {
         if let Some(g) = gateway_subnets.iter().find(|g| overlap(&g.cidr, &s.cidr)) {
-            let says = format!(
+            let message = format!(
                 "Cidr {} of subnet {} overlaps with cidr {} of subnet {}",
                 g.cidr, g.id, s.cidr, s.id
             );
-            return Err(bad_of("router", says));
+            return Err(bad_of("router", message));
         }
     }
     let snat = snat.or(same.map(|g| g.snat)).unwrap_or(true);
@@ -144,7 +144,7 @@ fn set_gateway(
 fn set(
     ctx: &Ctx<'_>,
     all: &mut Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     r: &mut Router,
     new: api::RouterSettings,
 ) -> Result<(), Fault> {
@@ -155,12 +155,12 @@ fn set(
         return Err(input::absent("routers on more than one host"));
     }
     if let Some(info) = new.external_gateway_info {
-        set_gateway(ctx, all, eye, r, info.flatten())?;
+        set_gateway(ctx, all, visibility, r, info.flatten())?;
     }
     if let Some(list) = cleared(new.routes) {
-        let ways = subnets::ways("routes", list)?;
-        check_ways(all, r, &ways)?;
-        r.ways = ways;
+        let routes = subnets::parse_routes("routes", list)?;
+        check_extra_routes(all, r, &routes)?;
+        r.routes = routes;
     }
     Ok(())
 }
@@ -170,13 +170,18 @@ fn keep(ctx: &Ctx<'_>, all: &mut Tables, mut r: Router) -> Router {
     r.meta.touch(ctx.now);
     let id = r.id.clone();
     all.routers.put(r.clone());
-    crate::placement::place_routers(all, None);
+    crate::placement::schedule_routers(all, None);
     all.routers.get(&id).cloned().unwrap_or(r)
 }
 
-pub fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, new: api::NewRouter) -> Result<Router, Fault> {
+pub fn create_one(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    visibility: &Visibility,
+    new: api::NewRouter,
+) -> Result<Router, Fault> {
     let flags = [("distributed", new.settings.distributed), ("ha", new.settings.ha)];
-    eye.only_admin("create_router", &flags.map(|(name, flag)| (name, flag == Some(true))))?;
+    visibility.only_admin("create_router", &flags.map(|(name, flag)| (name, flag == Some(true))))?;
     if new.flavor_id.is_some() {
         return Err(input::absent("flavors of routers"));
     }
@@ -188,17 +193,17 @@ pub fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, new: api::NewRoute
         name: String::new(),
         up: true,
         gateway: None,
-        ways: Vec::new(),
+        routes: Vec::new(),
         host: String::new(),
         meta: Meta::new(ctx.now, ""),
     };
-    set(ctx, all, eye, &mut r, new.settings)?;
+    set(ctx, all, visibility, &mut r, new.settings)?;
     Ok(keep(ctx, all, r))
 }
 /// `POST /v2.0/routers`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRouter>) -> Creation<api::Router> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    create_all(body, |new| create_one(ctx, all, &eye, new).map(|r| json(all, &eye, &r)))
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    create_all(body, |new| create_one(ctx, all, &visibility, new).map(|r| json(all, &visibility, &r)))
 }
 /// `PUT /v2.0/routers/{id}`.
 pub fn update(
@@ -206,26 +211,26 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::RouterSettings>>,
 ) -> Shown<api::Router> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut r = find(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let mut r = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     let before = all.clone();
-    set(ctx, all, &eye, &mut r, new)?;
+    set(ctx, all, &visibility, &mut r, new)?;
     let r = keep(ctx, all, r);
     dependents::check_router(&before, all, &r.id)?;
-    Ok(Success::new(json(all, &eye, &r)))
+    Ok(Success::new(json(all, &visibility, &r)))
 }
 /// `DELETE /v2.0/routers/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    remove(&mut state.network, &Eye::of(ctx), ctx.param("id"))?;
+    remove(&mut state.network, &Visibility::of(ctx), ctx.param("id"))?;
     Ok(NoContent::EMPTY)
 }
-pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
-    let mut r = find(all, eye, id)?.clone();
+pub fn remove(all: &mut Tables, visibility: &Visibility, id: &str) -> Result<(), Fault> {
+    let mut r = find(all, visibility, id)?.clone();
     let ports: Vec<&str> = interfaces(all, &r.id).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
-        let says = format!("Router {} has ports still attached: {}", r.id, ports.join(", "));
-        return Err(fault(409, "RouterInUse", says));
+        let message = format!("Router {} has ports still attached: {}", r.id, ports.join(", "));
+        return Err(fault(409, "RouterInUse", message));
     }
     drop_gateway(all, &mut r)?;
     all.routers.remove(&r.id);
@@ -253,11 +258,11 @@ fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
             return Err(bad_of("router", format!("Router already has a port on subnet {}", s.id)));
         }
         if overlap(&s.cidr, &new.cidr) {
-            let says = format!(
+            let message = format!(
                 "Cidr {} of subnet {} overlaps with cidr {} of subnet {}",
                 new.cidr, new.id, s.cidr, s.id
             );
-            return Err(bad_of("router", says));
+            return Err(bad_of("router", message));
         }
     }
     Ok(())
@@ -269,29 +274,29 @@ pub fn add_interface(
     state: &mut State,
     body: api::InterfaceRequest,
 ) -> Result<Success<api::Interface>, Halt> {
-    Ok(Success::new(attach(ctx, &mut state.network, &Eye::of(ctx), ctx.param("id"), &body)?))
+    Ok(Success::new(attach(ctx, &mut state.network, &Visibility::of(ctx), ctx.param("id"), &body)?))
 }
 pub fn attach(
     ctx: &Ctx<'_>,
     all: &mut Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     id: &str,
     named: &api::InterfaceRequest,
 ) -> Result<api::Interface, Fault> {
-    let r = find(all, eye, id)?.clone();
+    let r = find(all, visibility, id)?.clone();
     let port = match (named.subnet_id.as_deref(), named.port_id.as_deref()) {
         (Some(_), Some(_)) => {
             return Err(bad_of("router", "Cannot specify both subnet-id and port-id"));
         }
         (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
         (None, Some(id)) => {
-            let mut p = ports::find(all, eye, id)?.clone();
+            let mut p = ports::find(all, visibility, id)?.clone();
             if !p.device.is_empty() {
-                let says = format!(
+                let message = format!(
                     "Unable to complete operation on port {} for network {}. Port already has an attached device {}.",
                     p.id, p.network, p.device
                 );
-                return Err(fault(409, "PortInUse", says));
+                return Err(fault(409, "PortInUse", message));
             }
             ports::check_no_trunk(&p)?;
             if p.ips.is_empty() {
@@ -308,16 +313,17 @@ pub fn attach(
             p
         }
         (Some(id), None) => {
-            let s = subnets::find(all, eye, id)?.clone();
-            if !eye.owns(&s.project) {
-                let says = format!("Cannot add interface to router: subnet {id} belongs to another project");
-                return Err(bad_of("router", says));
+            let s = subnets::find(all, visibility, id)?.clone();
+            if !visibility.owns(&s.project) {
+                let message =
+                    format!("Cannot add interface to router: subnet {id} belongs to another project");
+                return Err(bad_of("router", message));
             }
             let Some(gateway) = s.gateway else {
                 return Err(bad_of("router", "Subnet for router interface must have a gateway IP"));
             };
             check_overlap(all, &r, &s)?;
-            let wish = Wish { subnet: Some(s.id.clone()), address: Some(gateway) };
+            let ip_request = IpRequest { subnet: Some(s.id.clone()), address: Some(gateway) };
             // (IPv6 subnets of one network share a port, and with it the MAC that is announced.)
             let shared = interfaces(all, &r.id).find(|p| {
                 let is_v6 = p.ips.iter().all(|f| f.address.is_ipv6());
@@ -329,8 +335,8 @@ pub fn attach(
             }
             let mut p =
                 shared.unwrap_or_else(|| ports::new(ctx, all, &r.project, &s.network, INTERFACE, &r.id));
-            let to = Taker { network: &s.network, owner: INTERFACE, mac: &p.mac, has: &[] };
-            let mut new = allocate(ctx, all, to, Some(&[wish]))?;
+            let to = IpOwner { network: &s.network, owner: INTERFACE, mac: &p.mac, has: &[] };
+            let mut new = allocate(ctx, all, to, Some(&[ip_request]))?;
             p.ips.append(&mut new);
             p
         }
@@ -349,16 +355,16 @@ pub fn remove_interface(
     state: &mut State,
     body: api::InterfaceRequest,
 ) -> Result<Success<api::Interface>, Halt> {
-    Ok(Success::new(detach(ctx, &mut state.network, &Eye::of(ctx), ctx.param("id"), &body)?))
+    Ok(Success::new(detach(ctx, &mut state.network, &Visibility::of(ctx), ctx.param("id"), &body)?))
 }
 pub fn detach(
     ctx: &Ctx<'_>,
     all: &mut Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     id: &str,
     named: &api::InterfaceRequest,
 ) -> Result<api::Interface, Fault> {
-    let r = find(all, eye, id)?.clone();
+    let r = find(all, visibility, id)?.clone();
     let (subnet, port) = (named.subnet_id.as_deref(), named.port_id.as_deref());
     let has = |p: &&Port| {
         subnet.is_none_or(|s| p.ips.iter().any(|f| f.subnet == s)) && port.is_none_or(|id| p.id == id)
@@ -368,7 +374,7 @@ pub fn detach(
         _ => interfaces(all, &r.id).find(has).cloned(),
     };
     let Some(mut p) = found else {
-        let (kind, says) = match (port, subnet) {
+        let (kind, message) = match (port, subnet) {
             (Some(id), _) => (
                 "RouterInterfaceNotFound",
                 format!("Router {} does not have an interface with id {id}", r.id),
@@ -378,7 +384,7 @@ pub fn detach(
                 format!("Router {} has no interface on subnet {}", r.id, id.unwrap_or_default()),
             ),
         };
-        return Err(fault(404, kind, says));
+        return Err(fault(404, kind, message));
     };
     let goes: Vec<Subnet> = p
         .ips
@@ -388,18 +394,18 @@ pub fn detach(
         .collect();
     for s in &goes {
         if floating_targets(all, &r.id).any(|address| s.cidr.contains(&address)) {
-            let says = format!(
+            let message = format!(
                 "Router interface for subnet {} on router {} cannot be deleted, as it is required by one or more floating IPs.",
                 s.id, r.id
             );
-            return Err(fault(409, "RouterInterfaceInUseByFloatingIP", says));
+            return Err(fault(409, "RouterInterfaceInUseByFloatingIP", message));
         }
-        if r.ways.iter().any(|w| s.cidr.contains(&w.nexthop)) {
-            let says = format!(
+        if r.routes.iter().any(|w| s.cidr.contains(&w.nexthop)) {
+            let message = format!(
                 "Router interface for subnet {} on router {} cannot be deleted, as it is required by one or more routes.",
                 s.id, r.id
             );
-            return Err(fault(409, "RouterInterfaceInUseByRoute", says));
+            return Err(fault(409, "RouterInterfaceInUseByRoute", message));
         }
     }
     let mut gone = p.clone();
@@ -416,32 +422,32 @@ pub fn detach(
 }
 
 /// `PUT /v2.0/routers/{id}/add_extraroutes`.
-pub fn add_ways(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
-    change_ways(ctx, state, body.0, |have, ways| {
-        have.retain(|w| !ways.contains(w));
-        have.extend(ways);
+pub fn add_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
+    change_routes(ctx, state, body.0, |have, routes| {
+        have.retain(|w| !routes.contains(w));
+        have.extend(routes);
     })
 }
 /// `PUT /v2.0/routers/{id}/remove_extraroutes`.
-pub fn remove_ways(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
-    change_ways(ctx, state, body.0, |have, ways| have.retain(|w| !ways.contains(w)))
+pub fn remove_routes(ctx: &Ctx<'_>, state: &mut State, body: Update<api::ExtraRoutes>) -> Shown<api::Router> {
+    change_routes(ctx, state, body.0, |have, routes| have.retain(|w| !routes.contains(w)))
 }
-fn change_ways(
+fn change_routes(
     ctx: &Ctx<'_>,
     state: &mut State,
     new: api::ExtraRoutes,
-    change: fn(&mut Vec<Way>, Vec<Way>),
+    change: fn(&mut Vec<StaticRoute>, Vec<StaticRoute>),
 ) -> Shown<api::Router> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut r = find(all, &eye, ctx.param("id"))?.clone();
-    let ways = subnets::ways("routes", new.routes)?;
-    let mut all_ways = r.ways.clone();
-    change(&mut all_ways, ways);
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let mut r = find(all, &visibility, ctx.param("id"))?.clone();
+    let routes = subnets::parse_routes("routes", new.routes)?;
+    let mut all_routes = r.routes.clone();
+    change(&mut all_routes, routes);
     // An import or release 0.3 may have left more than a router can get.
-    if all_ways.len() > r.ways.len() {
-        check_ways(all, &r, &all_ways)?;
+    if all_routes.len() > r.routes.len() {
+        check_extra_routes(all, &r, &all_routes)?;
     }
-    r.ways = all_ways;
+    r.routes = all_routes;
     let r = keep(ctx, all, r);
-    Ok(Success::new(json(all, &eye, &r)))
+    Ok(Success::new(json(all, &visibility, &r)))
 }

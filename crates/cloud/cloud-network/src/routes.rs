@@ -1,7 +1,7 @@
 //! The paths of the network service, each with its rule, what the rule looks at, and its handler.
 
-use crate::eye::Eye;
 use crate::input::refusal;
+use crate::visibility::Visibility;
 use crate::{
     about, default_rules, floating, forwarding, groups, network_deletion, networks, pools, ports, qos,
     quotas, rbac, routers, segment_ranges, subnets, tags, topology, trunks,
@@ -25,24 +25,24 @@ fn of(project: Option<&str>) -> Target {
 fn new(ctx: &Ctx<'_>, _: &State) -> Target {
     let own = ctx.caller().project();
     let body: Value = serde_json::from_slice(&ctx.request.body).unwrap_or_default();
-    let things = body.as_object().into_iter().flat_map(|b| b.values());
-    let things = things.flat_map(|v| v.as_array().map_or(std::slice::from_ref(v), Vec::as_slice));
-    let mut owners = things.flat_map(|t| [&t["project_id"], &t["tenant_id"]]).filter_map(Value::as_str);
+    let resources = body.as_object().into_iter().flat_map(|b| b.values());
+    let resources = resources.flat_map(|v| v.as_array().map_or(std::slice::from_ref(v), Vec::as_slice));
+    let mut owners = resources.flat_map(|t| [&t["project_id"], &t["tenant_id"]]).filter_map(Value::as_str);
     of(owners.find(|p| Some(*p) != own).or(own))
 }
 
 /// The owner of the thing that the path names. If the caller does not see it, the handler shall say that it
 /// is not there: so the rule must not refuse first.
 fn named(ctx: &Ctx<'_>, state: &State) -> Target {
-    let (all, eye, id) = (&state.network, Eye::of(ctx), ctx.param("id"));
+    let (all, visibility, id) = (&state.network, Visibility::of(ctx), ctx.param("id"));
     let own = ctx.caller().project();
     let owner = None
-        .or_else(|| all.networks.get(id).filter(|n| eye.network(all, n)).map(|n| &n.project))
-        .or_else(|| all.subnets.get(id).filter(|s| eye.subnet(all, s)).map(|s| &s.project))
-        .or_else(|| all.pools.get(id).filter(|p| eye.pool(all, p)).map(|p| &p.project))
-        .or_else(|| all.scopes.get(id).filter(|s| eye.scope(all, s)).map(|s| &s.project))
-        .or_else(|| all.groups.get(id).filter(|g| eye.group(all, g)).map(|g| &g.project))
-        .or_else(|| all.qos.get(id).filter(|q| eye.qos(all, q)).map(|q| &q.project));
+        .or_else(|| all.networks.get(id).filter(|n| visibility.network(all, n)).map(|n| &n.project))
+        .or_else(|| all.subnets.get(id).filter(|s| visibility.subnet(all, s)).map(|s| &s.project))
+        .or_else(|| all.pools.get(id).filter(|p| visibility.pool(all, p)).map(|p| &p.project))
+        .or_else(|| all.scopes.get(id).filter(|s| visibility.scope(all, s)).map(|s| &s.project))
+        .or_else(|| all.groups.get(id).filter(|g| visibility.group(all, g)).map(|g| &g.project))
+        .or_else(|| all.qos.get(id).filter(|q| visibility.qos(all, q)).map(|q| &q.project));
     // (Ports, policies of RBAC, routers and floating addresses are seen by those alone who may change them.)
     of(owner.map(String::as_str).or(own))
 }
@@ -168,12 +168,12 @@ pub const ROUTES: &[Route<Entry>] = &[
         Rule("remove_router_interface", named),
         routers::remove_interface,
     ),
-    route!(Put, "/v2.0/routers/{id}/add_extraroutes", Rule("add_extraroutes", named), routers::add_ways),
+    route!(Put, "/v2.0/routers/{id}/add_extraroutes", Rule("add_extraroutes", named), routers::add_routes),
     route!(
         Put,
         "/v2.0/routers/{id}/remove_extraroutes",
         Rule("remove_extraroutes", named),
-        routers::remove_ways,
+        routers::remove_routes,
     ),
     route!(Get, "/v2.0/floatingips", Rule("get_floatingip", none), floating::list),
     route!(Post, "/v2.0/floatingips", Rule("create_floatingip", new), floating::create),

@@ -65,10 +65,10 @@ fn is_ipv6(ethertype: Option<&str>) -> Result<bool, Fault> {
         Some(e) if e.eq_ignore_ascii_case("ipv4") => Ok(false),
         Some(e) if e.eq_ignore_ascii_case("ipv6") => Ok(true),
         Some(other) => {
-            let says = format!(
+            let message = format!(
                 "Security group rule for ethertype '{other}' not supported. Allowed values are ['IPv4', 'IPv6']."
             );
-            Err(fault(400, "SecurityGroupRuleInvalidEtherType", says))
+            Err(fault(400, "SecurityGroupRuleInvalidEtherType", message))
         }
     }
 }
@@ -80,15 +80,15 @@ fn protocol(text: Option<&str>, is_v6: bool) -> Result<Option<String>, Fault> {
     }
     let Some(number) = protocol_number(&text) else {
         let names: Vec<&str> = PROTOCOLS.iter().map(|(name, _)| *name).collect();
-        let says = format!(
+        let message = format!(
             "Security group rule protocol {text} not supported. Only protocol values {names:?} and integer \
              representations [0 to 255] are supported."
         );
-        return Err(fault(400, "SecurityGroupRuleInvalidProtocol", says));
+        return Err(fault(400, "SecurityGroupRuleInvalidProtocol", message));
     };
     if !is_v6 && IPV6_ONLY.contains(&number) {
-        let says = format!("Invalid ethertype IPv4 for protocol {text}.");
-        return Err(fault(400, "SecurityGroupEthertypeConflictWithProtocol", says));
+        let message = format!("Invalid ethertype IPv4 for protocol {text}.");
+        return Err(fault(400, "SecurityGroupEthertypeConflictWithProtocol", message));
     }
     Ok(Some(text))
 }
@@ -108,22 +108,22 @@ fn port_range(new: &api::RuleSettings, protocol: Option<&str>) -> Result<PortRan
     }
     match (number, range) {
         (None, _) => {
-            let says = "Must also specify protocol if port range is given.";
-            Err(fault(400, "SecurityGroupProtocolRequiredWithPorts", says))
+            let message = "Must also specify protocol if port range is given.";
+            Err(fault(400, "SecurityGroupProtocolRequiredWithPorts", message))
         }
         (Some(ICMP | ICMPV6), _) => check_icmp(range).map(|()| range),
         (Some(number), _) if !has_ports => {
-            let says = format!(
+            let message = format!(
                 "Ports cannot be specified for protocol {number}. Ports are only supported for DCCP, SCTP, TCP, \
                  UDP, UDPLITE."
             );
-            Err(fault(400, "SecurityGroupInvalidProtocolForPort", says))
+            Err(fault(400, "SecurityGroupInvalidProtocolForPort", message))
         }
         (_, (Some(0), _) | (_, Some(0))) => Err(invalid_port(0)),
         (_, (Some(min), Some(max))) if min <= max => Ok(range),
         _ => {
-            let says = "For TCP/UDP protocols, port_range_min must be <= port_range_max";
-            Err(fault(400, "SecurityGroupInvalidPortRange", says))
+            let message = "For TCP/UDP protocols, port_range_min must be <= port_range_max";
+            Err(fault(400, "SecurityGroupInvalidPortRange", message))
         }
     }
 }
@@ -131,15 +131,15 @@ fn port_range(new: &api::RuleSettings, protocol: Option<&str>) -> Result<PortRan
 fn check_icmp((kind, code): PortRange) -> Result<(), Fault> {
     for (value, field, name) in [(kind, "port_range_min", "type"), (code, "port_range_max", "code")] {
         if let Some(n) = value.filter(|n| *n > 255) {
-            let says = format!("Invalid value for ICMP {name} ({field}) {n}. It must be 0 to 255.");
-            return Err(fault(400, "SecurityGroupInvalidIcmpValue", says));
+            let message = format!("Invalid value for ICMP {name} ({field}) {n}. It must be 0 to 255.");
+            return Err(fault(400, "SecurityGroupInvalidIcmpValue", message));
         }
     }
     if let (None, Some(code)) = (kind, code) {
-        let says = format!(
+        let message = format!(
             "ICMP code (port-range-max) {code} is provided but ICMP type (port-range-min) is missing."
         );
-        return Err(fault(400, "SecurityGroupMissingIcmpType", says));
+        return Err(fault(400, "SecurityGroupMissingIcmpType", message));
     }
     Ok(())
 }
@@ -151,8 +151,8 @@ fn prefix(text: Option<&str>, is_v6: bool) -> Result<Option<IpNet>, Fault> {
     let net =
         net.map_err(|_| fault(400, "InvalidCIDR", format!("Invalid CIDR {text} given as IP prefix.")))?;
     if net.addr().is_ipv6() != is_v6 {
-        let says = format!("Conflicting value ethertype IPv{} for CIDR {text}", if is_v6 { 6 } else { 4 });
-        return Err(fault(400, "SecurityGroupRuleParameterConflict", says));
+        let message = format!("Conflicting value ethertype IPv{} for CIDR {text}", if is_v6 { 6 } else { 4 });
+        return Err(fault(400, "SecurityGroupRuleParameterConflict", message));
     }
     Ok(Some(net))
 }
@@ -174,9 +174,9 @@ pub fn read(ctx: &Ctx<'_>, new: api::RuleSettings) -> Result<GroupRule, Fault> {
         return Err(absent("address groups"));
     }
     if new.remote_group_id.is_some() && prefix.is_some() {
-        let says =
+        let message =
             "Only one of remote_ip_prefix or remote_group_id or remote_address_group_id may be provided.";
-        return Err(fault(400, "SecurityGroupMultipleRemoteEntites", says));
+        return Err(fault(400, "SecurityGroupMultipleRemoteEntites", message));
     }
     let base = blank(uuid(&ctx.random()), new.direction == Direction::Ingress, is_v6, ctx.now);
     let (remote, description) = (new.remote_group_id, Some(new.description.unwrap_or_default()));

@@ -13,8 +13,8 @@ use http_core::Fault;
 use levels::CloudLevel;
 
 pub fn find<'t>(all: &'t Tables, id: &str) -> Result<&'t SegmentRange, Fault> {
-    let says = || format!("Network Segment Range {id} could not be found.");
-    all.segment_ranges.get(id).ok_or_else(|| fault(404, "NetworkSegmentRangeNotFound", says()))
+    let message = || format!("Network Segment Range {id} could not be found.");
+    all.segment_ranges.get(id).ok_or_else(|| fault(404, "NetworkSegmentRangeNotFound", message()))
 }
 
 fn json(all: &Tables, range: &SegmentRange) -> Json {
@@ -61,8 +61,8 @@ fn store(all: &mut Tables, mut range: SegmentRange, new: api::SegmentRangeSettin
     let overlaps =
         |o: &&SegmentRange| o.id != range.id && o.minimum <= range.maximum && range.minimum <= o.maximum;
     if let Some(other) = all.segment_ranges.by(SegmentRangesBy::Physical(&range.physical)).find(overlaps) {
-        let says = format!("Network segment range overlaps with range(s) with id {}", other.id);
-        return Err(fault(409, "NetworkSegmentRangeOverlaps", says));
+        let message = format!("Network segment range overlaps with range(s) with id {}", other.id);
+        return Err(fault(409, "NetworkSegmentRangeOverlaps", message));
     }
     let rendered = json(all, &range);
     all.segment_ranges.put(range);

@@ -1,7 +1,7 @@
 //! The wire of a network: a VXLAN number, a VLAN id, or a whole physical network.
 
-use crate::eye::Eye;
 use crate::input::{absent, fault, invalid};
+use crate::visibility::Visibility;
 use cloud_api::network::networks::{Provider, ProviderSettings, Segment};
 use cloud_state::network::{Network, NetworksBy, PortsBy, SegmentRange, SegmentRangesBy, Tables, Wire};
 use cloud_state::{Ctx, State};
@@ -17,8 +17,8 @@ pub fn vlan_id(number: i64) -> Result<u16, Fault> {
     id.ok_or_else(|| invalid("segmentation_id out of range (1 through 4094)"))
 }
 
-fn exhausted(says: &str) -> Fault {
-    fault(503, "NoNetworkAvailable", format!("Unable to create the network. {says}"))
+fn exhausted(message: &str) -> Fault {
+    fault(503, "NoNetworkAvailable", format!("Unable to create the network. {message}"))
 }
 
 /// A number for VXLAN that no network has.
@@ -57,9 +57,9 @@ fn vlan(all: &Tables, project: &str, physical: Option<&str>, segment: Option<i64
         (Some(name), Some(number)) => (name, vlan_id(number)?),
     };
     if is_taken(all, name, id) {
-        let says =
+        let message =
             format!("Unable to create the network. The VLAN {id} on physical network {name} is in use.");
-        return Err(fault(409, "VlanIdInUse", says));
+        return Err(fault(409, "VlanIdInUse", message));
     }
     Ok(Wire::Vlan(name.to_owned(), id))
 }
@@ -84,7 +84,7 @@ fn without_empty_names(segment: &Segment) -> Segment {
 }
 
 /// The segment that a request names, in either form. Only administrators may name one.
-pub fn requested(eye: &Eye, rule: &str, settings: &ProviderSettings) -> Result<Segment, Fault> {
+pub fn requested(visibility: &Visibility, rule: &str, settings: &ProviderSettings) -> Result<Segment, Fault> {
     let attributes = without_empty_names(&settings.segment);
     let fields = [
         ("provider:network_type", attributes.network_type.is_some()),
@@ -92,7 +92,7 @@ pub fn requested(eye: &Eye, rule: &str, settings: &ProviderSettings) -> Result<S
         ("provider:segmentation_id", attributes.segmentation_id.is_some()),
         ("segments", !settings.segments.is_empty()),
     ];
-    eye.only_admin(rule, &fields)?;
+    visibility.only_admin(rule, &fields)?;
 
     match &settings.segments[..] {
         [] => Ok(attributes),
@@ -151,8 +151,8 @@ pub fn allocate(ctx: &Ctx<'_>, state: &State, project: &str, new: &Segment) -> R
             let n = u32::try_from(n).ok().filter(|n| (1..=VXLAN_MAX).contains(n));
             let n = n.ok_or_else(|| invalid("segmentation_id out of range (1 through 16777215)"))?;
             if all.networks.by(NetworksBy::Vxlan(n)).next().is_some() {
-                let says = format!("Unable to create the network. The tunnel ID {n} is in use.");
-                return Err(fault(409, "TunnelIdInUse", says));
+                let message = format!("Unable to create the network. The tunnel ID {n} is in use.");
+                return Err(fault(409, "TunnelIdInUse", message));
             }
             Ok(Wire::Vxlan(n))
         }
@@ -163,8 +163,9 @@ pub fn allocate(ctx: &Ctx<'_>, state: &State, project: &str, new: &Segment) -> R
         (Some("flat"), Some(name), None) => {
             let wire = Wire::Flat(name.to_owned());
             if all.networks.iter().any(|n| n.wire == wire) {
-                let says = format!("Unable to create the flat network. Physical network {name} is in use.");
-                return Err(fault(409, "FlatNetworkInUse", says));
+                let message =
+                    format!("Unable to create the flat network. Physical network {name} is in use.");
+                return Err(fault(409, "FlatNetworkInUse", message));
             }
             Ok(wire)
         }

@@ -1,8 +1,8 @@
 //! Functions for compute, which calls them in its own changes: a server's ports come, move and go with it.
 
-use crate::eye::Eye;
 use crate::input::{fault, invalid};
-use crate::ports::{self, Taker, Wish, allocate};
+use crate::ports::{self, IpOwner, IpRequest, allocate};
+use crate::visibility::Visibility;
 use crate::{dns, groups, networks, placement, quotas, sharing, subports};
 use cloud_api::network::ports::LIST_MAX;
 use cloud_state::network::{
@@ -19,7 +19,7 @@ const OWNER: &str = "compute:nova";
 
 /// One interface that a server shall have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wanted {
+pub enum NetworkRequest {
     /// A new port in this network, with this address if one is named.
     Network(String, Option<IpAddr>),
     /// A port that is there.
@@ -86,9 +86,9 @@ pub fn groups_of(
             fault(404, "SecurityGroupNotFound", format!("Security group {name} not found."))
         })?;
         if by_name.next().is_some() {
-            let says =
+            let message =
                 format!("Multiple security groups found matching '{name}'. Use an ID to be more specific.");
-            return Err(fault(409, "NoUniqueMatch", says));
+            return Err(fault(409, "NoUniqueMatch", message));
         }
         if !ids.contains(&id) {
             ids.push(id);
@@ -105,13 +105,13 @@ pub fn plug(
     state: &mut State,
     project: &str,
     server: &str,
-    wanted: &Wanted,
+    requested: &NetworkRequest,
     groups: &[String],
 ) -> Result<String, Fault> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let port = match wanted {
-        Wanted::Port(id) => {
-            let mut p = ports::find(all, &eye, id)?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let port = match requested {
+        NetworkRequest::Port(id) => {
+            let mut p = ports::find(all, &visibility, id)?.clone();
             if !p.device.is_empty() || all.retired_ports.get(id).is_some() {
                 return Err(fault(409, "PortInUse", format!("Port {id} is still in use.")));
             }
@@ -119,11 +119,11 @@ pub fn plug(
             p.meta.touch(ctx.now);
             p
         }
-        Wanted::Network(id, address) => {
-            let n = networks::find(all, &eye, id)?.clone();
-            if n.external && !eye.shares(all, &n) && !eye.is_admin {
-                let says = format!("It is not allowed to create an interface on external network {id}");
-                return Err(fault(403, "ExternalNetworkAttachForbidden", says));
+        NetworkRequest::Network(id, address) => {
+            let n = networks::find(all, &visibility, id)?.clone();
+            if n.external && !visibility.shares(all, &n) && !visibility.is_admin {
+                let message = format!("It is not allowed to create an interface on external network {id}");
+                return Err(fault(403, "ExternalNetworkAttachForbidden", message));
             }
             if all.subnets.by(SubnetsBy::Network(id)).next().is_none() {
                 return Err(invalid(format!("Network {id} requires a subnet in order to boot instances on")));
@@ -134,10 +134,10 @@ pub fn plug(
             if p.security {
                 p.groups = groups.to_vec();
             }
-            let wish = address.map(|a| [Wish { subnet: None, address: Some(a) }]);
-            ports::check_wishes(all, &eye, &p, wish.iter().flatten())?;
-            let to = Taker { network: &n.id, owner: OWNER, mac: &p.mac, has: &[] };
-            p.ips = allocate(ctx, all, to, wish.as_ref().map(<[Wish; 1]>::as_slice))?;
+            let ip_request = address.map(|a| [IpRequest { subnet: None, address: Some(a) }]);
+            ports::check_ip_requests(all, &visibility, &p, ip_request.iter().flatten())?;
+            let to = IpOwner { network: &n.id, owner: OWNER, mac: &p.mac, has: &[] };
+            p.ips = allocate(ctx, all, to, ip_request.as_ref().map(<[IpRequest; 1]>::as_slice))?;
             p.of_server = true;
             p
         }
@@ -176,8 +176,8 @@ pub fn set_group(
         return Err(invalid("Security groups need ports that have port security and an address"));
     }
     if !joins && !ports.iter().any(|p| p.groups.contains(&group)) {
-        let says = format!("Security group {name} not associated with the instance {server}");
-        return Err(Fault::not_found(says));
+        let message = format!("Security group {name} not associated with the instance {server}");
+        return Err(Fault::not_found(message));
     }
     for mut p in ports {
         p.groups.retain(|g| *g != group);
@@ -235,11 +235,11 @@ pub fn unplug_all(state: &mut State, now: Utime, server: &str) {
 }
 
 /// The physical networks that a host needs for the VLANs of these interfaces and their subports.
-pub fn vlan_wires(state: &State, interfaces: impl IntoIterator<Item = Wanted>) -> BTreeSet<String> {
+pub fn vlan_wires(state: &State, interfaces: impl IntoIterator<Item = NetworkRequest>) -> BTreeSet<String> {
     let all = &state.network;
-    let networks = interfaces.into_iter().flat_map(|wanted| match wanted {
-        Wanted::Network(id, _) => vec![id],
-        Wanted::Port(id) => {
+    let networks = interfaces.into_iter().flat_map(|requested| match requested {
+        NetworkRequest::Network(id, _) => vec![id],
+        NetworkRequest::Port(id) => {
             all.ports.get(&id).into_iter().chain(subports::of(all, &id)).map(|p| p.network.clone()).collect()
         }
     });
@@ -275,15 +275,15 @@ pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
 pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>) -> bool {
     let all = &mut state.network;
     let own = all.ports.by(PortsBy::Host(host)).filter(|p| p.host == host && !p.is_own());
-    let news = own.filter(|p| p.wired != ports.contains(&p.id));
-    let news: Vec<Port> = news.cloned().collect();
-    for p in &news {
+    let changed = own.filter(|p| p.wired != ports.contains(&p.id));
+    let changed: Vec<Port> = changed.cloned().collect();
+    for p in &changed {
         let mut p = p.clone();
         p.wired = !p.wired;
         p.meta.touch(now);
         all.ports.put(p);
     }
-    !news.is_empty()
+    !changed.is_empty()
 }
 
 /// A host carries networks from now on, or has changed. `bridges` are its physical networks.
@@ -299,7 +299,7 @@ pub fn host_is(
     let host = Host { name: name.to_owned(), address, bridges, alive: true, since };
     if all.hosts.get(name) != Some(&host) {
         all.hosts.put(host);
-        placement::place(state);
+        placement::schedule(state);
     }
 }
 /// A host is down, or is back. One that is down gets no more routers.
@@ -308,13 +308,13 @@ pub fn host_lives(state: &mut State, name: &str, alive: bool) {
     if let Some(mut host) = all.hosts.get(name).filter(|h| h.alive != alive).cloned() {
         host.alive = alive;
         all.hosts.put(host);
-        placement::place(state);
+        placement::schedule(state);
     }
 }
 /// A host is fenced, or no part of the cloud any more. Its plan is empty, and no host takes its packets.
 pub fn host_removed(state: &mut State, name: &str) {
     crate::set_faults(state, name, &BTreeMap::new());
     if state.network.hosts.remove(name) {
-        placement::place(state);
+        placement::schedule(state);
     }
 }

@@ -84,10 +84,10 @@ pub fn check_unused(
     match users(all, object_type, object, access).into_iter().find(|project| has_lost(project)) {
         None => Ok(()),
         Some(project) => {
-            let says = format!(
+            let message = format!(
                 "RBAC policy on object {object} cannot be removed because other objects depend on it.\nDetails: project_id={project}"
             );
-            Err(fault(409, "RbacPolicyInUse", says))
+            Err(fault(409, "RbacPolicyInUse", message))
         }
     }
 }

@@ -1,16 +1,18 @@
 //! Subnets.
 
 use crate::addresses::{self, bounds, overlap};
-use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, bad, cleared, fault, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
+use crate::visibility::Visibility;
 use crate::{networks, pools, quotas, sharing};
 use cloud_api::network::{Create, Resource, Route, RouteSetting, Update, subnets as api};
 use cloud_api::{NoContent, Success};
 use cloud_route::Deferred;
-use cloud_state::network::{Fixed, Meta, Mode, NetworksBy, PortsBy, Range, Subnet, SubnetsBy, Tables, Way};
+use cloud_state::network::{
+    Fixed, Meta, Mode, NetworksBy, PortsBy, Range, StaticRoute, Subnet, SubnetsBy, Tables,
+};
 use cloud_state::{Ctx, Halt, State};
 use core::net::IpAddr;
 use http_core::Fault;
@@ -22,13 +24,13 @@ const MODES: [(api::Ipv6Mode, Mode); 3] = [
     (api::Ipv6Mode::Stateful, Mode::Stateful),
 ];
 
-pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Subnet, Fault> {
-    let found = all.subnets.get(id).filter(|s| eye.subnet(all, s));
+pub fn find<'s>(all: &'s Tables, visibility: &Visibility, id: &str) -> Result<&'s Subnet, Fault> {
+    let found = all.subnets.get(id).filter(|s| visibility.subnet(all, s));
     found.ok_or_else(|| fault(404, "SubnetNotFound", format!("Subnet {id} could not be found.")))
 }
 
-pub fn routes(ways: &[Way]) -> Vec<Route> {
-    ways.iter().map(|w| Route { destination: w.destination.to_string(), nexthop: w.nexthop }).collect()
+pub fn routes(routes: &[StaticRoute]) -> Vec<Route> {
+    routes.iter().map(|w| Route { destination: w.destination.to_string(), nexthop: w.nexthop }).collect()
 }
 fn shown_mode(mode: Option<Mode>) -> Option<api::Ipv6Mode> {
     MODES.into_iter().find(|(_, stored)| Some(*stored) == mode).map(|(shown, _)| shown)
@@ -53,7 +55,7 @@ fn shown(s: &Subnet) -> api::Subnet {
             .iter()
             .map(|r| api::AllocationPool { start: r.start, end: r.end })
             .collect(),
-        host_routes: routes(&s.ways),
+        host_routes: routes(&s.host_routes),
         dns_nameservers: s.dns.clone(),
         service_types: s.service_types.clone(),
         standard: standard(&s.meta, &s.project),
@@ -62,39 +64,40 @@ fn shown(s: &Subnet) -> api::Subnet {
 
 /// `GET /v2.0/subnets`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Subnet> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let networks = eye.own_networks(all).chain(all.networks.by(NetworksBy::Public));
-    let networks = networks.chain(sharing::granted(all, eye.project()).filter_map(|id| all.networks.get(id)));
-    let keys = networks.map(|n| SubnetsBy::Network(&n.id)).chain([SubnetsBy::Project(eye.project())]);
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let networks = visibility.own_networks(all).chain(all.networks.by(NetworksBy::Public));
+    let networks =
+        networks.chain(sharing::granted(all, visibility.project()).filter_map(|id| all.networks.get(id)));
+    let keys = networks.map(|n| SubnetsBy::Network(&n.id)).chain([SubnetsBy::Project(visibility.project())]);
     lists::of_rows(
         ctx,
         &["shared", "prefixlen", "use_default_subnetpool"],
-        &eye.select(&all.subnets, keys),
+        &visibility.select(&all.subnets, keys),
         |s| {
-            let mut item = eye.subnet(all, s).then(|| shown(s).json())?;
-            item["shared"] = all.networks.get(&s.network).is_some_and(|n| eye.shares(all, n)).into();
+            let mut item = visibility.subnet(all, s).then(|| shown(s).json())?;
+            item["shared"] = all.networks.get(&s.network).is_some_and(|n| visibility.shares(all, n)).into();
             Some(item)
         },
     )
 }
 /// `GET /v2.0/subnets/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Subnet> {
-    lists::show(ctx, shown(find(&state.network, &Eye::of(ctx), ctx.param("id"))?).json())
+    lists::show(ctx, shown(find(&state.network, &Visibility::of(ctx), ctx.param("id"))?).json())
 }
 
 /// Routes as clients write them.
-pub fn ways(name: &str, list: Vec<RouteSetting>) -> Result<Vec<Way>, Fault> {
-    let mut ways = Vec::new();
+pub fn parse_routes(name: &str, list: Vec<RouteSetting>) -> Result<Vec<StaticRoute>, Fault> {
+    let mut routes = Vec::new();
     for RouteSetting { destination, nexthop } in list {
-        let way = Way { destination: input::net(name, &destination)?, nexthop };
-        if way.destination.addr().is_ipv4() != nexthop.is_ipv4() {
+        let route = StaticRoute { destination: input::net(name, &destination)?, nexthop };
+        if route.destination.addr().is_ipv4() != nexthop.is_ipv4() {
             return Err(input::reason(name, format!("{destination} via {nexthop} is of two IP versions")));
         }
-        if !ways.contains(&way) {
-            ways.push(way);
+        if !routes.contains(&route) {
+            routes.push(route);
         }
     }
-    Ok(ways)
+    Ok(routes)
 }
 
 fn ranges(s: &Subnet, list: Vec<api::AllocationPoolSetting>) -> Result<Vec<Range>, Fault> {
@@ -111,17 +114,17 @@ fn ranges(s: &Subnet, list: Vec<api::AllocationPoolSetting>) -> Result<Vec<Range
             ));
         }
         if addresses::number(start) < first || addresses::number(end) > last {
-            let says = format!("The allocation pool {shown} spans beyond the subnet cidr {}.", s.cidr);
-            return Err(fault(400, "OutOfBoundsAllocationPool", says));
+            let message = format!("The allocation pool {shown} spans beyond the subnet cidr {}.", s.cidr);
+            return Err(fault(400, "OutOfBoundsAllocationPool", message));
         }
         if let Some(other) =
             ranges.iter().find(|r| r.has(start) || r.has(end) || start < r.start && r.end < end)
         {
-            let says = format!(
+            let message = format!(
                 "Found overlapping allocation pools: {}-{} {shown} for subnet {}.",
                 other.start, other.end, s.cidr
             );
-            return Err(fault(409, "OverlappingAllocationPools", says));
+            return Err(fault(409, "OverlappingAllocationPools", message));
         }
         ranges.push(Range { start, end });
     }
@@ -140,8 +143,8 @@ fn check_gateway(s: &Subnet) -> Result<(), Fault> {
         return Err(invalid("Gateway is not valid on subnet"));
     }
     if let Some(r) = s.ranges.iter().find(|r| r.has(gateway)) {
-        let says = format!("Gateway ip {gateway} conflicts with allocation pool {}-{}.", r.start, r.end);
-        return Err(fault(409, "GatewayConflictWithAllocationPools", says));
+        let message = format!("Gateway ip {gateway} conflicts with allocation pool {}-{}.", r.start, r.end);
+        return Err(fault(409, "GatewayConflictWithAllocationPools", message));
     }
     Ok(())
 }
@@ -191,8 +194,8 @@ fn set(s: &mut Subnet, new: api::SubnetSettings) -> Result<(), Fault> {
         s.dns = name_servers(list, s.is_v6())?;
     }
     if let Some(list) = cleared(new.host_routes) {
-        s.ways = ways("host_routes", list)?;
-        if let Some(route) = s.ways.iter().find(|route| route.nexthop.is_ipv6() != s.is_v6()) {
+        s.host_routes = parse_routes("host_routes", list)?;
+        if let Some(route) = s.host_routes.iter().find(|route| route.nexthop.is_ipv6() != s.is_v6()) {
             return Err(invalid(format!("the route to {} does not match the ip_version", route.destination)));
         }
     }
@@ -209,16 +212,16 @@ fn set(s: &mut Subnet, new: api::SubnetSettings) -> Result<(), Fault> {
 /// Where a subnet's addresses come from: what the client names, or a free part of a pool.
 fn cidr(
     all: &Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     project: &str,
     new: &api::NewSubnet,
 ) -> Result<(IpNet, Option<String>), Fault> {
-    let wanted = new.cidr.as_deref().map(|text| input::net("cidr", text)).transpose()?;
+    let requested = new.cidr.as_deref().map(|text| input::net("cidr", text)).transpose()?;
     let version = new.ip_version;
     if !matches!(version, None | Some(4 | 6)) {
         return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6]."));
     }
-    if wanted.zip(new.prefixlen).is_some_and(|(cidr, length)| i64::from(cidr.prefix_len()) != length) {
+    if requested.zip(new.prefixlen).is_some_and(|(cidr, length)| i64::from(cidr.prefix_len()) != length) {
         return Err(bad("cidr and prefixlen must not be supplied together"));
     }
     let by_default = new.use_default_subnetpool.unwrap_or(false);
@@ -227,20 +230,21 @@ fn cidr(
     }
     let pool =
         match &new.subnetpool_id {
-            Some(id) => Some(pools::find(all, eye, id)?),
+            Some(id) => Some(pools::find(all, visibility, id)?),
             None if by_default => {
                 let is_v6 = version == Some(6);
-                let found = all.pools.iter().find(|p| p.is_default && p.is_v6() == is_v6 && eye.pool(all, p));
+                let found =
+                    all.pools.iter().find(|p| p.is_default && p.is_v6() == is_v6 && visibility.pool(all, p));
                 Some(found.ok_or_else(|| {
                     bad(format!("No default subnetpool found for IPv{}", version.unwrap_or(4)))
                 })?)
             }
             None => None,
         };
-    let cidr = match (pool, wanted) {
+    let cidr = match (pool, requested) {
         (None, None) => return Err(bad("a subnetpool must be specified in the absence of a cidr")),
         (None, Some(cidr)) => cidr,
-        (Some(pool), wanted) => pools::cut(all, pool, project, wanted, new.prefixlen)?,
+        (Some(pool), requested) => pools::cut(all, pool, project, requested, new.prefixlen)?,
     };
     if version.is_some_and(|v| (v == 6) != cidr.addr().is_ipv6()) {
         return Err(invalid(format!(
@@ -254,17 +258,17 @@ fn cidr(
 pub fn create_one(
     ctx: &Ctx<'_>,
     all: &mut Tables,
-    eye: &Eye,
+    visibility: &Visibility,
     new: api::NewSubnet,
 ) -> Result<api::Subnet, Fault> {
     let project = input::project(ctx, &new.owner)?;
-    let network = networks::find(all, eye, &new.network_id)?;
-    if !eye.owns(&network.project) {
+    let network = networks::find(all, visibility, &new.network_id)?;
+    if !visibility.owns(&network.project) {
         return Err(fault(403, "PolicyNotAuthorized", "rule:create_subnet is disallowed by policy"));
     }
     let network = network.id.clone();
     quotas::check(all, &project, "subnet", 1)?;
-    let (cidr, pool) = cidr(all, eye, &project, &new)?;
+    let (cidr, pool) = cidr(all, visibility, &project, &new)?;
     let beside = || all.subnets.by(SubnetsBy::Network(&network));
     if beside().any(|s| overlap(&s.cidr, &cidr)) {
         return Err(invalid(format!(
@@ -272,8 +276,8 @@ pub fn create_one(
         )));
     }
     if beside().any(|s| s.is_v6() == cidr.addr().is_ipv6() && s.pool != pool) {
-        let says = "Subnets hosted on the same network must be allocated from the same subnet pool.";
-        return Err(fault(400, "NetworkSubnetPoolAffinityError", says));
+        let message = "Subnets hosted on the same network must be allocated from the same subnet pool.";
+        return Err(fault(400, "NetworkSubnetPoolAffinityError", message));
     }
     let mut s = Subnet {
         id: uuid(&ctx.random()),
@@ -286,7 +290,7 @@ pub fn create_one(
         address_mode: stored_mode(new.ipv6_address_mode),
         ranges: Vec::new(),
         dns: Vec::new(),
-        ways: Vec::new(),
+        host_routes: Vec::new(),
         pool,
         service_types: Vec::new(),
         meta: Meta::new(ctx.now, ""),
@@ -355,7 +359,7 @@ fn add_auto(ctx: &Ctx<'_>, all: &mut Tables, s: &Subnet) {
 
 /// `POST /v2.0/subnets`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewSubnet>) -> Creation<api::Subnet> {
-    create_all(body, |new| create_one(ctx, &mut state.network, &Eye::of(ctx), new).map(Resource::json))
+    create_all(body, |new| create_one(ctx, &mut state.network, &Visibility::of(ctx), new).map(Resource::json))
 }
 
 /// `PUT /v2.0/subnets/{id}`.
@@ -364,8 +368,8 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::SubnetSettings>>,
 ) -> Shown<api::Subnet> {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut s = find(all, &eye, ctx.param("id"))?.clone();
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let mut s = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     if new.enable_dhcp == Some(true) && !s.dhcp {
         check_dhcp(&s.cidr)?;
@@ -375,11 +379,11 @@ pub fn update(
     if let Some(gateway) = gateway {
         let old = s.gateway.filter(|_| s.gateway != gateway);
         if let Some(port) = old.and_then(|old| router_port(all, &s, old)) {
-            let says = format!(
+            let message = format!(
                 "Current gateway ip {} already in use by port {port}. Unable to update.",
                 old.map_or(String::new(), |o: IpAddr| o.to_string())
             );
-            return Err(fault(409, "GatewayIpInUse", says).into());
+            return Err(fault(409, "GatewayIpInUse", message).into());
         }
         s.gateway = gateway;
     }
@@ -397,15 +401,15 @@ fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
 /// `DELETE /v2.0/subnets/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let s = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
+    let s = find(all, &Visibility::of(ctx), ctx.param("id"))?.clone();
     let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).cloned().collect();
     // (Addresses that guests make themselves hold nobody up.)
     if ports.iter().any(|p| p.is_own() || !s.is_auto()) {
-        let says = format!(
+        let message = format!(
             "Unable to complete operation on subnet {}: One or more ports have an IP allocation from this subnet.",
             s.id
         );
-        return Err(fault(409, "SubnetInUse", says).into());
+        return Err(fault(409, "SubnetInUse", message).into());
     }
     for mut p in ports {
         p.ips.retain(|f| f.subnet != s.id);

@@ -1,7 +1,7 @@
 //! Tags, which are the same for every kind of thing that has them.
 
-use crate::eye::Eye;
 use crate::input::{self, bad, fault};
+use crate::visibility::Visibility;
 use crate::{networks, subnets};
 use cloud_api::network::{SetTags, Tags};
 use cloud_api::{Created, NoContent, Success};
@@ -17,7 +17,7 @@ fn with(
     all: &mut Tables,
     change: impl FnOnce(&mut Vec<String>) -> Result<(), Fault>,
 ) -> Result<Vec<String>, Fault> {
-    let (eye, id) = (Eye::of(ctx), ctx.param("id"));
+    let (visibility, id) = (Visibility::of(ctx), ctx.param("id"));
     let apply = |meta: &mut Meta| {
         let before = meta.tags.clone();
         change(&mut meta.tags)?;
@@ -35,18 +35,18 @@ fn with(
         }};
     }
     match ctx.param("kind") {
-        "networks" => row!(networks::find(all, &eye, id)?, networks),
-        "subnets" => row!(subnets::find(all, &eye, id)?, subnets),
-        "ports" => row!(crate::ports::find(all, &eye, id)?, ports),
-        "routers" => row!(crate::routers::find(all, &eye, id)?, routers),
-        "floatingips" => row!(crate::floating::find(all, &eye, id)?, floating),
-        "subnetpools" => row!(crate::pools::find(all, &eye, id)?, pools),
-        "security-groups" => row!(crate::groups::find(all, &eye, id)?, groups),
-        "trunks" => row!(crate::trunks::find(all, &eye, id)?, trunks),
-        "network_segment_ranges" if eye.is_admin => {
+        "networks" => row!(networks::find(all, &visibility, id)?, networks),
+        "subnets" => row!(subnets::find(all, &visibility, id)?, subnets),
+        "ports" => row!(crate::ports::find(all, &visibility, id)?, ports),
+        "routers" => row!(crate::routers::find(all, &visibility, id)?, routers),
+        "floatingips" => row!(crate::floating::find(all, &visibility, id)?, floating),
+        "subnetpools" => row!(crate::pools::find(all, &visibility, id)?, pools),
+        "security-groups" => row!(crate::groups::find(all, &visibility, id)?, groups),
+        "trunks" => row!(crate::trunks::find(all, &visibility, id)?, trunks),
+        "network_segment_ranges" if visibility.is_admin => {
             row!(crate::segment_ranges::find(all, id)?, segment_ranges)
         }
-        "policies" => row!(crate::qos::find(all, &eye, id)?, qos),
+        "policies" => row!(crate::qos::find(all, &visibility, id)?, qos),
         _ => Err(fault(404, "HTTPNotFound", "The resource could not be found.")),
     }
 }

@@ -1,13 +1,13 @@
 //! The ways of compute and hosts through this folder, from a server's first interface to a router's move.
 
 use crate::{
-    Wanted, bind, groups_of, host_is, host_lives, interfaces, networks, networks_of, plan, plug, routers,
-    subnets, unplug_all, wired,
+    NetworkRequest, bind, groups_of, host_is, host_lives, interfaces, networks, networks_of, plan, plug,
+    routers, subnets, unplug_all, wired,
 };
 use cloud_route::Handler;
 use cloud_state::identity::{Caller, Scope, Token};
 use cloud_state::network::INTERFACE;
-use cloud_state::{Ctx, Here, Options, State};
+use cloud_state::{Ctx, LocalState, Options, State};
 use core::net::IpAddr;
 use http_core::{Method, Params, Request};
 use serde_json::{Value, json};
@@ -18,11 +18,15 @@ use types::Utime;
 const NOW: Utime = Utime { sec: 1_800_000_000, nsec: 0 };
 
 /// Runs `work` for a member of project `p`, with a request of its own.
-fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
+fn by_member<T>(random: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
     let mut request = Request::new(Method::Post, "/");
-    (request.body, request.dice) = (body.to_string().into(), [dice; 32]);
-    let here =
-        Here::new(cloud_state::members::MemberId::first(), (&[0; 32]).into(), Options::default(), [0; 32]);
+    (request.body, request.random) = (body.to_string().into(), [random; 32]);
+    let local = LocalState::new(
+        cloud_state::members::MemberId::first(),
+        (&[0; 32]).into(),
+        Options::default(),
+        [0; 32],
+    );
     let token = Token {
         user: "u".into(),
         scope: Scope::Project("p".into()),
@@ -41,7 +45,7 @@ fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
         request: &request,
         params: Params::default(),
         root: String::new(),
-        here: &here,
+        local: &local,
         version: None,
         caller: Some(caller),
         done: &[],
@@ -51,14 +55,14 @@ fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
 /// Makes a thing by its handler, and gives its id.
 fn made<'s, I>(
     state: &'s mut State,
-    dice: u8,
+    random: u8,
     body: &Value,
     handler: impl Handler<&'s mut State, I>,
 ) -> String {
-    let answer = by_member(dice, body, |ctx| handler.run(ctx, state, crate::input::refusal)).unwrap();
+    let answer = by_member(random, body, |ctx| handler.run(ctx, state, crate::input::refusal)).unwrap();
     let value = answer.value();
-    let thing = value.as_object().and_then(|o| o.values().next()).unwrap();
-    thing["id"].as_str().unwrap().to_owned()
+    let resource = value.as_object().and_then(|o| o.values().next()).unwrap();
+    resource["id"].as_str().unwrap().to_owned()
 }
 fn network(state: &mut State) -> (String, String) {
     let network = made(state, 1, &json!({"network": {"name": "n"}}), networks::create);
@@ -81,12 +85,14 @@ fn a_servers_interfaces_come_move_and_go_with_it() {
     let body = json!({"port": {"network_id": network, "name": "own"}});
     let own = made(&mut state, 3, &body, crate::ports::create);
     let address: IpAddr = [10, 0, 0, 77].into();
-    for (dice, wanted) in [(4, Wanted::Network(network, Some(address))), (5, Wanted::Port(own.clone()))] {
-        by_member(dice, &Value::Null, |ctx| {
+    for (random, requested) in
+        [(4, NetworkRequest::Network(network, Some(address))), (5, NetworkRequest::Port(own.clone()))]
+    {
+        by_member(random, &Value::Null, |ctx| {
             let groups = groups_of(ctx, &mut state, "p", &["default".to_owned()]).unwrap();
-            plug(ctx, &mut state, "p", "server", &wanted, &groups).unwrap();
+            plug(ctx, &mut state, "p", "server", &requested, &groups).unwrap();
             // Nobody gets a port that somebody has, and no address twice.
-            assert!(plug(ctx, &mut state, "p", "other", &wanted, &groups).is_err());
+            assert!(plug(ctx, &mut state, "p", "other", &requested, &groups).is_err());
         });
     }
     bind(&mut state, NOW, "server", "h1");
@@ -114,11 +120,11 @@ fn a_mac_address_with_a_sign_is_refused_and_a_stored_one_reaches_no_host() {
     let mut state = State::default();
     let (network, _) = network(&mut state);
     hosts(&mut state);
-    for (dice, host) in [(3, "h1"), (4, "h1"), (5, "h2")] {
-        by_member(dice, &Value::Null, |ctx| {
+    for (random, host) in [(3, "h1"), (4, "h1"), (5, "h2")] {
+        by_member(random, &Value::Null, |ctx| {
             let mut p = crate::ports::new(ctx, &state.network, "p", &network, "compute:nova", "server");
             p.host = host.to_owned();
-            if dice == 3 {
+            if random == 3 {
                 p.mac = SIGNED.to_owned();
             }
             state.network.ports.put(p);
@@ -126,7 +132,7 @@ fn a_mac_address_with_a_sign_is_refused_and_a_stored_one_reaches_no_host() {
     }
     for host in ["h1", "h2"] {
         let plan = plan(&state, host);
-        assert_eq!((plan.strange_name(), plan.ports.len(), plan.networks[0].remote.len()), (None, 1, 1));
+        assert_eq!((plan.invalid_name(), plan.ports.len(), plan.networks[0].remote.len()), (None, 1, 1));
     }
 }
 
@@ -142,7 +148,7 @@ fn a_router_leaves_a_host_that_dies() {
         p.ips = vec![cloud_state::network::Fixed { subnet, address: [10, 0, 0, 1].into() }];
         state.network.ports.put(p);
     });
-    crate::placement::place(&mut state);
+    crate::placement::schedule(&mut state);
     let is_at = |state: &State, host: &str| plan(state, host).routers.iter().any(|r| r.id == router);
     assert!(is_at(&state, "h1") && !is_at(&state, "h2"));
     host_lives(&mut state, "h1", false);

@@ -1,9 +1,9 @@
 //! Trunks: a guest reaches the networks of the subports by VLAN tags on the parent's interface.
 
-use crate::eye::Eye;
 use crate::input::{self, fault, forbidden, invalid};
 use crate::lists::{self, Listing, Shown};
 use crate::standard::{Creation, create_all, rename, standard};
+use crate::visibility::Visibility;
 use crate::{ports, segments, subports};
 use cloud_api::network::ports::Status;
 use cloud_api::network::{Create, Resource, Update, trunks as api};
@@ -15,14 +15,14 @@ use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
 
-pub fn find<'t>(all: &'t Tables, eye: &Eye, id: &str) -> Result<&'t Trunk, Fault> {
-    let found = all.trunks.get(id).filter(|trunk| eye.owns(&trunk.project));
+pub fn find<'t>(all: &'t Tables, visibility: &Visibility, id: &str) -> Result<&'t Trunk, Fault> {
+    let found = all.trunks.get(id).filter(|trunk| visibility.owns(&trunk.project));
     found.ok_or_else(|| fault(404, "TrunkNotFound", format!("Trunk {id} could not be found.")))
 }
 
 /// The trunk that the path names, if it is not locked.
 fn enabled(ctx: &Ctx<'_>, all: &Tables) -> Result<Trunk, Fault> {
-    let trunk = find(all, &Eye::of(ctx), ctx.param("id"))?;
+    let trunk = find(all, &Visibility::of(ctx), ctx.param("id"))?;
     if !trunk.up {
         return Err(fault(409, "TrunkDisabled", format!("Trunk {} is currently disabled.", trunk.id)));
     }
@@ -48,27 +48,27 @@ fn shown(all: &Tables, trunk: &Trunk) -> api::Trunk {
 
 /// `GET /v2.0/trunks`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Trunk> {
-    let (all, eye) = (&state.network, Eye::of(ctx));
-    let rows = eye.select(&all.trunks, [TrunksBy::Project(eye.project())]);
-    lists::of_rows(ctx, &[], &rows, |trunk| eye.owns(&trunk.project).then(|| shown(all, trunk).json()))
+    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let rows = visibility.select(&all.trunks, [TrunksBy::Project(visibility.project())]);
+    lists::of_rows(ctx, &[], &rows, |trunk| visibility.owns(&trunk.project).then(|| shown(all, trunk).json()))
 }
 
 /// `GET /v2.0/trunks/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Trunk> {
     let all = &state.network;
-    lists::show(ctx, shown(all, find(all, &Eye::of(ctx), ctx.param("id"))?).json())
+    lists::show(ctx, shown(all, find(all, &Visibility::of(ctx), ctx.param("id"))?).json())
 }
 
 /// `GET /v2.0/trunks/{id}/get_subports`.
 pub fn list_subports(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Subports>, Halt> {
-    let trunk = find(&state.network, &Eye::of(ctx), ctx.param("id"))?;
+    let trunk = find(&state.network, &Visibility::of(ctx), ctx.param("id"))?;
     Ok(Success::new(api::Subports { sub_ports: subports::shown(&state.network, &trunk.parent, false) }))
 }
 
 /// A port of the caller that is in no trunk. The owner of a network sees other projects' ports, too.
-fn free_port(all: &Tables, eye: &Eye, id: &str) -> Result<Port, Fault> {
-    let p = ports::find(all, eye, id)?;
-    if !eye.owns(&p.project) {
+fn free_port(all: &Tables, visibility: &Visibility, id: &str) -> Result<Port, Fault> {
+    let p = ports::find(all, visibility, id)?;
+    if !visibility.owns(&p.project) {
         return Err(forbidden("update_port"));
     }
     if p.trunk.is_some() || p.is_own() {
@@ -96,13 +96,13 @@ fn chosen_tags(new: &[api::SubportSetting]) -> Result<Vec<Option<u16>>, Fault> {
 }
 
 fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSetting]) -> Result<(), Fault> {
-    let (eye, tags) = (Eye::of(ctx), chosen_tags(new)?);
+    let (visibility, tags) = (Visibility::of(ctx), chosen_tags(new)?);
     let parent = all.ports.get(&trunk.parent).expect("a trunk goes with its parent").clone();
     let parent_mtu = all.networks.get(&parent.network).map_or(0, |n| n.mtu);
     let mut taken: BTreeSet<u16> =
         subports::of(all, &parent.id).filter_map(|p| Some(p.subport()?.1)).collect();
     for (subport, tag) in new.iter().zip(tags) {
-        let mut p = free_port(all, &eye, &subport.port_id)?;
+        let mut p = free_port(all, &visibility, &subport.port_id)?;
         if !p.device.is_empty() || !p.host.is_empty() {
             return Err(fault(409, "PortInUse", format!("Port {} is still in use.", p.id)));
         }
@@ -114,18 +114,18 @@ fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSettin
             }
         };
         if network.mtu > parent_mtu {
-            let says = format!(
+            let message = format!(
                 "MTU {} of subport {} cannot be greater than MTU {parent_mtu} of trunk {}.",
                 network.mtu, p.id, trunk.id
             );
-            return Err(fault(409, "SubPortMtuGreaterThanTrunkPortMtu", says));
+            return Err(fault(409, "SubPortMtuGreaterThanTrunkPortMtu", message));
         }
         if !taken.insert(tag) {
-            let says = format!(
+            let message = format!(
                 "segmentation_type vlan and segmentation_id {tag} already in use on trunk {}.",
                 trunk.id
             );
-            return Err(fault(409, "DuplicateSubPort", says));
+            return Err(fault(409, "DuplicateSubPort", message));
         }
         p.trunk = Some(TrunkRole { trunk: trunk.id.clone(), parent: parent.id.clone(), vlan: Some(tag) });
         (p.device, p.owner) = (trunk.id.clone(), subports::OWNER.to_owned());
@@ -145,10 +145,10 @@ fn store(all: &mut Tables, trunk: Trunk) -> api::Trunk {
 /// `POST /v2.0/trunks`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewTrunk>) -> Creation<api::Trunk> {
     state.check_level(CloudLevel::V3, "trunks")?;
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
     create_all(body, |new| {
         chosen_tags(&new.sub_ports)?;
-        let mut parent = free_port(all, &eye, &new.port_id)?;
+        let mut parent = free_port(all, &visibility, &new.port_id)?;
         let mut trunk = Trunk {
             id: ctx.new_uuid(),
             project: input::project(ctx, &new.owner)?,
@@ -171,7 +171,7 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::TrunkSettings>>,
 ) -> Shown<api::Trunk> {
-    let mut trunk = find(&state.network, &Eye::of(ctx), ctx.param("id"))?.clone();
+    let mut trunk = find(&state.network, &Visibility::of(ctx), ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     rename(new.naming, &mut trunk.name, &mut trunk.meta);
     trunk.up = new.admin_state_up.unwrap_or(trunk.up);
@@ -210,8 +210,9 @@ pub fn remove_subports(
             .ports
             .get(&port_id)
             .filter(|p| p.subport().is_some_and(|(parent, _)| *parent == trunk.parent));
-        let says = || format!("SubPort on trunk {} with parent port {port_id} could not be found.", trunk.id);
-        let mut p = found.cloned().ok_or_else(|| fault(404, "SubPortNotFound", says()))?;
+        let message =
+            || format!("SubPort on trunk {} with parent port {port_id} could not be found.", trunk.id);
+        let mut p = found.cloned().ok_or_else(|| fault(404, "SubPortNotFound", message()))?;
         p.meta.touch(ctx.now);
         subports::release(all, p);
     }

@@ -1,8 +1,8 @@
 //! `GET /allocation_candidates`: hosts that have room, with what they have and what is taken.
 
-use crate::filters::{self, has_room};
+use crate::filters::{self, has_capacity};
 use crate::providers::{fresh, hosts, traits_of};
-use crate::resources::{CLASSES, capacity, of, wanted};
+use crate::resources::{CLASSES, capacity, of, parse_resources};
 use cloud_compute as compute;
 use cloud_state::{Ctx, Reply, State};
 use http_core::Fault;
@@ -39,7 +39,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     for (key, text) in request.queries() {
         match split_suffix(&key) {
             ("resources", group) if groups.insert(group.to_owned()) => {
-                for (class, amount) in wanted(&request.query(&key).unwrap_or(text))? {
+                for (class, amount) in parse_resources(&request.query(&key).unwrap_or(text))? {
                     let sum = resources.entry(class).or_default();
                     *sum = sum.saturating_add(amount);
                 }
@@ -66,7 +66,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (mut requests, mut summaries) = (Vec::new(), Map::new());
     for h in found {
         let used = compute::used(&state.compute, &h.name);
-        if requests.len() >= limit || !has_room(h, &used, &resources) {
+        if requests.len() >= limit || !has_capacity(h, &used, &resources) {
             continue;
         }
         let mut one = match ctx.is_from(12) {
@@ -81,8 +81,9 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         requests.push(one);
         // (Before 1.27 only of the classes that were asked for.)
         let shown = CLASSES.iter().filter(|c| ctx.is_from(27) || resources.contains_key(**c));
-        let room = |c: &&str| ((*c).to_owned(), json!({"capacity": capacity(h, c), "used": of(&used, c)}));
-        let mut summary = json!({"resources": shown.map(room).collect::<Map<_, _>>()});
+        let resource_summary =
+            |c: &&str| ((*c).to_owned(), json!({"capacity": capacity(h, c), "used": of(&used, c)}));
+        let mut summary = json!({"resources": shown.map(resource_summary).collect::<Map<_, _>>()});
         if ctx.is_from(17) {
             summary["traits"] = json!(traits_of(h));
         }

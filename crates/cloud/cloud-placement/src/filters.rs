@@ -1,6 +1,6 @@
 //! The filters on resource providers, which their list and the allocation candidates share.
 
-use crate::resources::{capacity, fits, of, wanted};
+use crate::resources::{capacity, fits, of, parse_resources};
 use cloud_compute as compute;
 use cloud_state::compute::{AggregatesBy, Host, Used};
 use cloud_state::{Ctx, State};
@@ -34,8 +34,8 @@ pub fn aggregates(state: &State, h: &Host) -> BTreeSet<String> {
 }
 
 /// True when there is room for all of this.
-pub fn has_room(h: &Host, used: &Used, wanted: &BTreeMap<String, u64>) -> bool {
-    wanted.iter().all(|(class, n)| of(used, class).saturating_add(*n) <= capacity(h, class))
+pub fn has_capacity(h: &Host, used: &Used, requested: &BTreeMap<String, u64>) -> bool {
+    requested.iter().all(|(class, n)| of(used, class).saturating_add(*n) <= capacity(h, class))
 }
 
 /// Keeps the hosts that pass one filter. Other keys change nothing.
@@ -63,8 +63,8 @@ pub fn retain(state: &State, hosts: &mut Vec<&Host>, key: &str, text: &str) -> R
             hosts.retain(|h| fits(h, &traits));
         }
         "resources" => {
-            let wanted = wanted(text)?;
-            hosts.retain(|h| has_room(h, &compute::used(&state.compute, &h.name), &wanted));
+            let requested = parse_resources(text)?;
+            hosts.retain(|h| has_capacity(h, &compute::used(&state.compute, &h.name), &requested));
         }
         _ => {}
     }

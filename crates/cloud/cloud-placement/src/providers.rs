@@ -71,8 +71,8 @@ pub fn inventories(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /resource_providers/{uuid}/inventories/{class}`.
 pub fn inventory(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (h, class) = (find(ctx, state)?, ctx.param("class"));
-    let says = || Fault::not_found(format!("No inventory of class {class} for {}", h.uuid));
-    let mut one = inventory_json(h, class).ok_or_else(says)?;
+    let message = || Fault::not_found(format!("No inventory of class {class} for {}", h.uuid));
+    let mut one = inventory_json(h, class).ok_or_else(message)?;
     one["resource_provider_generation"] = h.generation.into();
     Ok(fresh(ctx, &one))
 }

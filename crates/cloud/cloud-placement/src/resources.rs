@@ -60,7 +60,7 @@ pub fn amounts(used: &Used, with_zeros: bool) -> Value {
 }
 
 /// `VCPU:1,MEMORY_MB:192`.
-pub fn wanted(text: &str) -> Result<BTreeMap<String, u64>, Fault> {
+pub fn parse_resources(text: &str) -> Result<BTreeMap<String, u64>, Fault> {
     let one = |part: &str| {
         let (class, n) = part.split_once(':')?;
         Some((class.to_owned(), n.parse().ok().filter(|n| *n > 0)?))
@@ -86,10 +86,10 @@ mod tests {
 
     #[test]
     fn amounts_are_read_as_nova_writes_them() {
-        let all = wanted("DISK_GB:1,MEMORY_MB:192,VCPU:1").unwrap();
+        let all = parse_resources("DISK_GB:1,MEMORY_MB:192,VCPU:1").unwrap();
         assert_eq!((all["MEMORY_MB"], all.len()), (192, 3));
         for no in ["", "VCPU", "VCPU:x", "VCPU:0", "VCPU:-1", "VCPU:1,"] {
-            assert!(wanted(no).is_err(), "{no}");
+            assert!(parse_resources(no).is_err(), "{no}");
         }
     }
 }

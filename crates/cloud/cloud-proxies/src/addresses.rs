@@ -129,10 +129,10 @@ pub fn add_floating(
     args: AddFloatingIp,
 ) -> Result<Accepted, Halt> {
     let ip = find_by_address(ctx, state, &args.address)?;
-    let (ports, wanted) =
+    let (ports, requested) =
         (ports(ctx, state, &server)?, args.fixed_address.as_deref().map(parse).transpose()?);
     let mut fixed = ports.iter().flat_map(|port| port.fixed_ips.iter().map(|ip| (&port.id, ip.ip_address)));
-    let found = fixed.find(|(_, address)| address.is_ipv4() && wanted.is_none_or(|w| w == *address));
+    let found = fixed.find(|(_, address)| address.is_ipv4() && requested.is_none_or(|w| w == *address));
     let (port, address) =
         found.ok_or_else(|| Fault::bad_request("The server has no such fixed IPv4 address."))?;
     associate(ctx, state, &ip, &json!({"port_id": port, "fixed_ip_address": address}))
@@ -147,8 +147,8 @@ pub fn remove_floating(
 ) -> Result<Accepted, Halt> {
     let ip = find_by_address(ctx, state, &address)?;
     if !server.nics.iter().any(|nic| Some(&nic.port) == ip.port_id.as_ref()) {
-        let says = format!("Floating IP {address} is not associated with instance {}.", server.id);
-        return Err(Fault::conflict(says).into());
+        let message = format!("Floating IP {address} is not associated with instance {}.", server.id);
+        return Err(Fault::conflict(message).into());
     }
     associate(ctx, state, &ip, &json!({"port_id": null}))
 }

@@ -113,7 +113,7 @@ impl Call {
     ) -> Result<Body, Halt> {
         let Call { service, mut request } = self;
         (request.id, request.host) = (ctx.request.id.clone(), ctx.request.host.clone());
-        request.dice = ctx.random();
+        request.random = ctx.random();
         let Found::Route(route, params) = find(service.routes, request.method, &request.path) else {
             return Err(no_route(&request));
         };

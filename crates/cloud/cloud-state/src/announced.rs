@@ -15,7 +15,7 @@ pub struct Announced {
 
 impl Announced {
     /// A host's agent has made a request.
-    pub fn hear_agent(&self, host: &str, reads: u16, pins: Option<Pins>) {
+    pub fn record_agent(&self, host: &str, reads: u16, pins: Option<Pins>) {
         self.agents.borrow_mut().insert(host.to_owned(), (reads, pins));
     }
     /// The newest level that a host's agent is known to read.

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
-use crate::When;
+use crate::Timestamp;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
@@ -46,8 +46,8 @@ pub struct Resource<T> {
     pub description: String,
     pub tags: Vec<String>,
     pub is_up: bool,
-    pub created: When,
-    pub updated: When,
+    pub created: Timestamp,
+    pub updated: Timestamp,
     /// The balancer's revisions that brought it, and its last change.
     pub revisions: [u64; 2],
     pub settings: T,

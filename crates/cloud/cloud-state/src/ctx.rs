@@ -1,10 +1,10 @@
 //! [`Ctx`]: all that a handler knows besides the state: the request, who asks, the time, and fresh ids.
 
 use crate::feed::TopicId;
-use crate::here::Here;
 use crate::identity::{Caller, Scope};
+use crate::local_state::LocalState;
 use crate::vault::mac;
-use crate::work::{Done, Work};
+use crate::work::{Work, WorkResult};
 use http_core::{Answer, Fault, Microversion, Params, Request};
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -48,11 +48,11 @@ pub struct Ctx<'a> {
     /// The microversion whose rules the client wants; nothing where a service has none.
     pub version: Option<Microversion>,
     /// This member's own memory and options.
-    pub here: &'a Here,
+    pub local: &'a LocalState,
     /// The caller; nobody on paths that need no token.
     pub caller: Option<Caller>,
     /// Work that was done for this request.
-    pub done: &'a [(Work, Done)],
+    pub done: &'a [(Work, WorkResult)],
     /// How often [`Ctx::random`] was asked.
     pub draws: Cell<u32>,
 }
@@ -75,7 +75,7 @@ impl Ctx<'_> {
     pub fn random(&self) -> [u8; 32] {
         let n = self.draws.get();
         self.draws.set(n + 1);
-        mac(&self.request.dice, &[b"draw", &n.to_le_bytes()])
+        mac(&self.request.random, &[b"draw", &n.to_le_bytes()])
     }
     /// The same as a number.
     pub fn random_u64(&self) -> u64 {
@@ -109,7 +109,7 @@ impl Ctx<'_> {
         self.params.get(name)
     }
     /// Result of some work, or a halt until it is done.
-    pub fn work(&self, work: Work) -> Result<Done, Halt> {
+    pub fn work(&self, work: Work) -> Result<WorkResult, Halt> {
         let done = self.done.iter().find(|(w, _)| *w == work).map(|(_, d)| d.clone());
         done.ok_or(Halt::Work(work))
     }

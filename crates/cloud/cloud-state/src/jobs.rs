@@ -13,28 +13,28 @@ use std::time::Duration;
 /// An order. Each service has a kind of its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "few exist at a time")]
-pub enum Order {
+pub enum JobSpec {
     /// Of compute: disks that go with servers.
-    Disks(compute::DiskOrder),
+    Disks(compute::DiskJob),
     /// Of compute: the fence of a host.
-    Fence(compute::FenceOrder),
+    Fence(compute::FenceJob),
     /// Of the image service.
-    Image(image::Order),
+    Image(image::ImageJob),
     /// Of the volume service.
-    Volume(volume::Order),
+    Volume(volume::VolumeJob),
 }
 
-impl Order {
+impl JobSpec {
     /// The FSIDs of the clusters that it needs besides the cloud's own.
     pub fn clusters(&self) -> BTreeSet<String> {
         let pools: Vec<&CephPool> = match self {
-            Order::Disks(
-                compute::DiskOrder::Fence(images) | compute::DiskOrder::AwaitClosed { images, .. },
+            JobSpec::Disks(
+                compute::DiskJob::Fence(images) | compute::DiskJob::AwaitClosed { images, .. },
             ) => images.iter().map(|at| &at.pool).collect(),
-            Order::Image(image::Order::Copy { volume, .. }) => vec![&volume.pool],
-            Order::Volume(order) => order.pools(),
-            Order::Fence(order) => return order.cluster().into_iter().cloned().collect(),
-            Order::Disks(_) | Order::Image(_) => Vec::new(),
+            JobSpec::Image(image::ImageJob::Copy { volume, .. }) => vec![&volume.pool],
+            JobSpec::Volume(job) => job.pools(),
+            JobSpec::Fence(job) => return job.cluster().into_iter().cloned().collect(),
+            JobSpec::Disks(_) | JobSpec::Image(_) => Vec::new(),
         };
         pools.into_iter().filter_map(|pool| pool.account.cluster.clone()).collect()
     }
@@ -42,7 +42,7 @@ impl Order {
 
 /// The result of an order that was carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum JobOutcome {
     /// There is nothing to say of it.
     Done,
     /// A file was stored; this is in it.
@@ -65,7 +65,7 @@ pub struct Job {
     /// The record that wants it: `volume/<id>`. It has one order at a time.
     pub key: String,
     /// The order.
-    pub order: Order,
+    pub spec: JobSpec,
 }
 
 /// The orders that a service's records want.
@@ -74,7 +74,7 @@ pub enum JobUpdate {
     /// These, and no others.
     All(Vec<Job>),
     /// News under these keys; the other orders stay.
-    Only(BTreeMap<String, Option<Order>>),
+    Only(BTreeMap<String, Option<JobSpec>>),
 }
 
 impl JobUpdate {

@@ -67,9 +67,9 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
     let mut order: Vec<(String, String)> = Vec::new();
     match request.query("sort").filter(|s| !s.is_empty()) {
         Some(_) if !keys.is_empty() || !directions.is_empty() => {
-            let says = "The 'sort_key' and 'sort_dir' parameters are deprecated and cannot be used with the \
+            let message = "The 'sort_key' and 'sort_dir' parameters are deprecated and cannot be used with the \
                         'sort' parameter.";
-            return Err(Fault::bad_request(says));
+            return Err(Fault::bad_request(message));
         }
         Some(sort) => {
             let pair = |p: &str| {
@@ -226,18 +226,18 @@ mod tests {
     use http_core::Method;
 
     #[derive(serde::Serialize, serde::Deserialize, Clone)]
-    struct Thing(String, u64);
-    impl IndexKey<Thing> for () {}
-    impl Row for Thing {
+    struct Widget(String, u64);
+    impl IndexKey<Widget> for () {}
+    impl Row for Widget {
         const PREFIX: &'static str = "test/thing/";
         fn key(&self) -> String {
             self.0.clone()
         }
-        fn index(&self, entries: &mut Entries<Thing>) {
+        fn index(&self, entries: &mut Entries<Widget>) {
             entries.add(()).rank(self.1);
         }
     }
-    impl Listed for Thing {
+    impl Listed for Widget {
         const SORT_KEYS: &'static [&'static str] = &["created_at", "name"];
         fn id(&self) -> &str {
             &self.0
@@ -249,12 +249,12 @@ mod tests {
 
     #[test]
     fn a_list_is_sorted_as_the_query_says() {
-        let mut things = Table::default();
-        [("a", 1), ("b", 3), ("c", 1)].into_iter().for_each(|(id, at)| things.put(Thing(id.into(), at)));
+        let mut widgets = Table::default();
+        [("a", 1), ("b", 3), ("c", 1)].into_iter().for_each(|(id, at)| widgets.put(Widget(id.into(), at)));
         let ids = |query: &str| {
             let r = Request::new(Method::Get, &format!("/x?{query}"));
             let both =
-                [Candidates::Ranked(things.select([()])), Candidates::Unordered(things.iter().collect())];
+                [Candidates::Ranked(widgets.select([()])), Candidates::Unordered(widgets.iter().collect())];
             let [sought, sorted] = both.map(|all| {
                 let marker = r.query("marker").and_then(|id| all.get(&id));
                 let cut = page(&r, &all, |_| true, marker, 9).map_err(|f| f.status)?;

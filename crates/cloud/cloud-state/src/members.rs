@@ -228,7 +228,7 @@ impl View {
         self.levels.get(name).copied().unwrap_or(levels::FIRST)
     }
     /// A member reports that it still works on an upload.
-    pub fn hear_upload(&self, now: Utime, ticket: &str) {
+    pub fn record_upload(&self, now: Utime, ticket: &str) {
         self.uploads.borrow_mut().insert(ticket.to_owned(), now);
     }
     /// True for an upload that was reported lately.

@@ -135,6 +135,6 @@ pub fn only_reads(caller: &Caller) -> bool {
 
 /// True when one way of this rule allows it. A rule that is not there allows nothing.
 pub fn allows(rules: &[Rule], name: &str, caller: &Caller, target: &Target) -> bool {
-    let ways = rules.iter().find(|(n, _)| *n == name).map_or(&[][..], |(_, ways)| ways);
-    ways.iter().any(|w| w.allows(caller, target))
+    let grants = rules.iter().find(|(n, _)| *n == name).map_or(&[][..], |(_, grants)| grants);
+    grants.iter().any(|w| w.allows(caller, target))
 }

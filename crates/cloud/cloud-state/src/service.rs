@@ -2,7 +2,7 @@
 
 use crate::ctx::{Ctx, Reply};
 use crate::feed::Changes;
-use crate::jobs::{Job, JobUpdate, Outcome};
+use crate::jobs::{Job, JobOutcome, JobUpdate};
 use crate::rights::{Rule, Target};
 use crate::state::State;
 use http_core::{Answer, Form, Method, Microversions, Route};
@@ -36,7 +36,7 @@ pub struct Service {
     pub jobs: fn(&State, Utime, &Changes) -> JobUpdate,
     /// Takes the result of one of them into the tables; those of other services are not its business. The
     /// record may have changed meanwhile, or be gone.
-    pub finished: fn(&mut State, Utime, &Job, &Outcome),
+    pub finished: fn(&mut State, Utime, &Job, &JobOutcome),
 }
 
 /// A pattern of paths, and what they are for: `("/v3/OS-OAUTH1", "OAuth1")`. With any method, these paths and
@@ -48,7 +48,7 @@ pub fn no_jobs(_: &State, _: Utime, _: &Changes) -> JobUpdate {
     JobUpdate::NONE
 }
 /// The same.
-pub fn none_finished(_: &mut State, _: Utime, _: &Job, _: &Outcome) {}
+pub fn none_finished(_: &mut State, _: Utime, _: &Job, _: &JobOutcome) {}
 
 /// The end of a route.
 #[derive(Clone, Copy, Debug)]

@@ -62,8 +62,9 @@ impl State {
         if self.level >= level {
             return Ok(());
         }
-        let says = format!("The cloud needs format level {level} for {feature}: finalize the upgrade first.");
-        Err(http_core::Fault::conflict(says).kind("HTTPConflict"))
+        let message =
+            format!("The cloud needs format level {level} for {feature}: finalize the upgrade first.");
+        Err(http_core::Fault::conflict(message).kind("HTTPConflict"))
     }
     /// The settings of TLS, if the cloud has it.
     pub fn tls(&self) -> Option<&compute::TlsSettings> {
@@ -133,16 +134,16 @@ impl State {
             || self.compute.is_changed()
             || self.members.is_changed()
     }
-    /// Has the next records of a walk staged as they are, `room` at most. True if none is left.
-    pub fn restage(&mut self, walk: &mut Walk, mut room: usize) -> bool {
-        self.identity.restage(walk, &mut room);
-        self.network.restage(walk, &mut room);
-        self.balancer.restage(walk, &mut room);
-        self.image.restage(walk, &mut room);
-        self.volume.restage(walk, &mut room);
-        self.compute.restage(walk, &mut room);
-        self.members.restage(walk, &mut room);
-        room > 0
+    /// Has the next records of a walk staged as they are, `remaining` at most. True if none is left.
+    pub fn restage(&mut self, walk: &mut Walk, mut remaining: usize) -> bool {
+        self.identity.restage(walk, &mut remaining);
+        self.network.restage(walk, &mut remaining);
+        self.balancer.restage(walk, &mut remaining);
+        self.image.restage(walk, &mut remaining);
+        self.volume.restage(walk, &mut remaining);
+        self.compute.restage(walk, &mut remaining);
+        self.members.restage(walk, &mut remaining);
+        remaining > 0
     }
     /// Moves what was changed into a batch.
     pub fn stage(&mut self, vault: &Vault, batch: &mut Batch) {

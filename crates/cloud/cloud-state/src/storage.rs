@@ -105,7 +105,7 @@ pub struct Cluster {
     pub fence_user: Option<String>,
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// How hosts reach a volume.
     Protocol {
         /// They open its image themselves.
@@ -115,7 +115,7 @@ crate::words::words! {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// What has defined a backend. A file removes only the backends that it has defined.
     Owner {
         /// It came with the cloud.

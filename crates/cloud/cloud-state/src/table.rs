@@ -333,38 +333,38 @@ mod tests {
     use super::*;
 
     #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
-    struct Thing {
+    struct Widget {
         id: String,
         color: String,
     }
-    impl Row for Thing {
+    impl Row for Widget {
         const PREFIX: &'static str = "test/thing/";
         fn key(&self) -> String {
             self.id.clone()
         }
-        fn index(&self, entries: &mut Entries<Thing>) {
+        fn index(&self, entries: &mut Entries<Widget>) {
             entries.add(Color(&self.color));
         }
     }
     #[derive(Hash)]
     struct Color<'a>(&'a str);
-    impl IndexKey<Thing> for Color<'_> {}
+    impl IndexKey<Widget> for Color<'_> {}
 
-    fn thing(id: &str, color: &str) -> Thing {
-        Thing { id: id.into(), color: color.into() }
+    fn widget(id: &str, color: &str) -> Widget {
+        Widget { id: id.into(), color: color.into() }
     }
-    fn ids<'a>(rows: impl Iterator<Item = &'a Thing>) -> Vec<&'a str> {
+    fn ids<'a>(rows: impl Iterator<Item = &'a Widget>) -> Vec<&'a str> {
         rows.map(|t| t.id.as_str()).collect()
     }
 
     #[test]
     fn a_copy_changes_alone_and_its_batch_makes_the_others_equal() {
         let vault = Vault::new(&[3; 32]);
-        let mut committed = Table::<Thing>::default();
+        let mut committed = Table::<Widget>::default();
         let mut next = committed.clone();
-        next.put(thing("1", "red"));
-        next.put(thing("2", "red"));
-        next.put(thing("1", "blue"));
+        next.put(widget("1", "red"));
+        next.put(widget("2", "red"));
+        next.put(widget("1", "blue"));
         assert!(committed.is_empty() && next.is_changed());
         assert_eq!(
             (ids(next.by(Color("red"))), ids(next.by(Color("blue"))), ids(next.starting("2"))),
@@ -411,9 +411,9 @@ mod tests {
 
     #[test]
     fn indexes_sums_and_seeks_agree_with_a_scan_after_any_changes() {
-        let (mut rng, mut table) = (dice::Dice::new(7), Table::<Parcel>::default());
+        let (mut rng, mut table) = (rng::Rng::new(7), Table::<Parcel>::default());
         for _ in 0..1000 {
-            let [id, a, b, weight, action] = [30, 4, 4, 6, 4].map(|bound| rng.roll() % bound);
+            let [id, a, b, weight, action] = [30, 4, 4, 6, 4].map(|bound| rng.next_u64() % bound);
             let id = id.to_string();
             if action == 0 {
                 table.remove(&id);
@@ -444,14 +444,14 @@ mod tests {
         }
     }
 
-    /// [`Thing`] in its second version.
+    /// [`Widget`] in its second version.
     #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
     struct Striped {
         id: String,
         colors: Vec<String>,
     }
     impl Row for Striped {
-        const PREFIX: &'static str = Thing::PREFIX;
+        const PREFIX: &'static str = Widget::PREFIX;
         const MIGRATIONS: &'static [Migration] = &[Migration {
             level: CloudLevel::V2,
             up: |v| *v = serde_json::json!({"id": v["id"], "colors": [v["color"]]}),
@@ -468,13 +468,13 @@ mod tests {
     #[test]
     fn a_row_is_written_in_the_version_of_the_level_in_use_and_read_in_any() {
         let released = br#"{"id":"1","color":"red"}"#;
-        assert_eq!(encode(&thing("1", "red"), CloudLevel::V2), released);
+        assert_eq!(encode(&widget("1", "red"), CloudLevel::V2), released);
         assert_eq!(decode(released), Ok(striped(&["red"])));
-        assert_eq!(decode(&encode(&striped(&["red"]), CloudLevel::V1)), Ok(thing("1", "red")));
+        assert_eq!(decode(&encode(&striped(&["red"]), CloudLevel::V1)), Ok(widget("1", "red")));
         let later = encode(&striped(&["red", "blue"]), CloudLevel::V2);
         assert_eq!(later, br#"v2 {"id":"1","colors":["red","blue"]}"#);
         assert_eq!(decode(&later), Ok(striped(&["red", "blue"])));
-        assert!(decode::<Thing>(&later).unwrap_err().contains("version 2"));
+        assert!(decode::<Widget>(&later).unwrap_err().contains("version 2"));
     }
 
     #[test]

@@ -51,19 +51,19 @@ impl Vault {
 
     /// Seals a value for one place; nothing opens it at another one. The same value in the same place gives
     /// the same bytes: this cipher (RFC 8452) needs no nonce that is new each time, and a core has no dice.
-    pub fn seal(&self, place: &str, value: &[u8]) -> Bytes {
+    pub fn seal(&self, store_key: &str, value: &[u8]) -> Bytes {
         let mut sealed = value.to_vec();
         self.keys[0]
-            .seal_in_place_append_tag(nonce(), Aad::from(place.as_bytes()), &mut sealed)
+            .seal_in_place_append_tag(nonce(), Aad::from(store_key.as_bytes()), &mut sealed)
             .expect("no value is as long as the cipher's bound");
         sealed.into()
     }
 
     /// Opens it; `None` for what was not sealed for this place with this key.
-    pub fn open(&self, place: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    pub fn open(&self, store_key: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         self.keys.iter().find_map(|key| {
             let mut value = Zeroizing::new(sealed.to_vec());
-            let len = key.open_in_place(nonce(), Aad::from(place.as_bytes()), &mut value).ok()?.len();
+            let len = key.open_in_place(nonce(), Aad::from(store_key.as_bytes()), &mut value).ok()?.len();
             value.truncate(len);
             Some(value)
         })

@@ -69,7 +69,7 @@ pub enum Work {
 
 /// The result of some [`Work`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub enum WorkResult {
     /// The hash.
     Hash(String),
     /// The password is the right one, or not.

@@ -7,7 +7,9 @@ use crate::{encryption, exports, find, manage, move_status, reimage, reset, rety
 use cloud_image as image;
 use cloud_route::Act;
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
+use cloud_state::volume::{
+    Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, SnapshotsBy, Status, Task, Volume,
+};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -51,11 +53,11 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "os-extend" => extend(ctx, state, v, f),
         "os-reserve" => {
             if v.status != Status::Available && !(v.multiattach && v.status == Status::InUse) {
-                let says = format!(
+                let message = format!(
                     "Invalid volume: Volume status must be available to reserve, but the status is {}.",
                     v.status.word()
                 );
-                return Err(Fault::bad_request(says).into());
+                return Err(Fault::bad_request(message).into());
             }
             writers::check_settled(&v)?;
             status(ctx, state, v, Status::Attaching)
@@ -64,8 +66,12 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             let is_reserved = v.status == Status::Attaching;
             done(ctx, state, Volume { status: if is_reserved { Status::Available } else { v.status }, ..v })
         }
-        "os-begin_detaching" => change_bonds(ctx, state, &v, Bond::Attached, Bond::Detaching),
-        "os-roll_detaching" => change_bonds(ctx, state, &v, Bond::Detaching, Bond::Attached),
+        "os-begin_detaching" => {
+            change_bonds(ctx, state, &v, AttachmentStatus::Attached, AttachmentStatus::Detaching)
+        }
+        "os-roll_detaching" => {
+            change_bonds(ctx, state, &v, AttachmentStatus::Detaching, AttachmentStatus::Attached)
+        }
         "os-attach" => attach(ctx, state, v, f),
         "os-detach" => detach(ctx, state, &v, f),
         "os-force_detach" => {
@@ -129,36 +135,42 @@ fn need_status(v: &Volume, allowed: &[Status], what: &str) -> Result<(), Fault> 
 }
 
 fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    let says = || Fault::bad_request("Invalid input for field/attribute new_size. It is no number.");
-    let size = number(f, "new_size")?.ok_or_else(says)?;
+    let message = || Fault::bad_request("Invalid input for field/attribute new_size. It is no number.");
+    let size = number(f, "new_size")?.ok_or_else(message)?;
     // (A server notices its disk's growth from 3.42 on.)
     let allowed: &[Status] =
         if ctx.is_from(42) { &[Status::Available, Status::InUse] } else { &[Status::Available] };
     need_status(&v, allowed, "extend")?;
     if size <= v.size {
-        let says = format!(
+        let message = format!(
             "New size for extend must be greater than current size. (current: {}, extended: {size}).",
             v.size
         );
-        return Err(invalid(says).into());
+        return Err(invalid(message).into());
     }
     check_size(state, &v.project, size)?;
-    check(state, &v.project, &v.kind, &[("gigabytes", size - v.size)])?;
+    check(state, &v.project, &v.volume_type_id, &[("gigabytes", size - v.size)])?;
     let (status, since) = (Status::Extending, ctx.now.into());
     done(ctx, state, Volume { status, task: Some(Task::Extend(size)), since, why: None, ..v })
 }
 
 /// All bonds of the volume in one state get into another one.
-fn change_bonds(ctx: &Ctx<'_>, state: &mut State, v: &Volume, from: Bond, to: Bond) -> Reply {
+fn change_bonds(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    v: &Volume,
+    from: AttachmentStatus,
+    to: AttachmentStatus,
+) -> Reply {
     let all = &mut state.volume;
     let bonds: Vec<Attachment> =
         all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(|a| a.status == from).cloned().collect();
-    if bonds.is_empty() && from == Bond::Attached {
-        let says = format!(
+    if bonds.is_empty() && from == AttachmentStatus::Attached {
+        let message = format!(
             "Invalid volume: Unable to detach volume. Volume status must be 'in-use', but it is {}.",
             v.status.word()
         );
-        return Err(Fault::bad_request(says).into());
+        return Err(Fault::bad_request(message).into());
     }
     // (A volume that several servers have stays in use while one of them gives it up.)
     if v.multiattach && bonds.len() > 1 {
@@ -177,7 +189,7 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
         server: None,
         host: None,
         device: None,
-        status: Bond::Attaching,
+        status: AttachmentStatus::Attaching,
         mode: None,
         attached: None,
         is_kept: false,
@@ -246,8 +258,8 @@ fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply 
     let a = match wanted {
         Some(id) => bonds.iter().find(|a| a.id == id).ok_or_else(|| lost("Volume attachment", id))?,
         None if bonds.len() > 1 => {
-            let says = "Invalid volume: Detach volume failed: More than one attachment, but no attachment_id provided.";
-            return Err(Fault::bad_request(says).into());
+            let message = "Invalid volume: Detach volume failed: More than one attachment, but no attachment_id provided.";
+            return Err(Fault::bad_request(message).into());
         }
         // (Nobody has it. A volume that is only reserved becomes free.)
         None if bonds.is_empty() => {
@@ -291,12 +303,12 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     let force = flag(f, "force")?.unwrap_or(false);
     let is_free = v.status == Status::Available || force && v.status == Status::InUse;
     if !is_free {
-        let says = format!(
+        let message = format!(
             "Invalid volume: Volume {} status must be available or in-use with force to upload, but it is {}.",
             v.id,
             v.status.word()
         );
-        return Err(Fault::bad_request(says).into());
+        return Err(Fault::bad_request(message).into());
     }
     let raw = f.text("disk_format", 1..=255)?.is_none_or(|d| d == "raw");
     if !raw || f.text("container_format", 1..=255)?.is_some_and(|c| c != "bare") {
@@ -304,8 +316,8 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     }
     let visibility = match f.text("visibility", 1..=255)?.filter(|_| ctx.is_from(1)) {
         None => image::Visibility::Shared,
-        Some(word) => {
-            image::Visibility::parse(word).ok_or_else(|| invalid(format!("no such visibility: {word}")))?
+        Some(value) => {
+            image::Visibility::parse(value).ok_or_else(|| invalid(format!("no such visibility: {value}")))?
         }
     };
     let mut properties: Map<String, Value> = Map::new();
@@ -335,7 +347,7 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     let image = image::begin_copy(ctx, state, copied)?;
     let now = ctx.now.into();
     let v = Volume { status: Status::Uploading, updated: Some(now), ..v };
-    let kind = state.volume.types.get(&v.kind).map(|t| {
+    let volume_type = state.volume.types.get(&v.volume_type_id).map(|t| {
         json!({
             "id": t.id, "name": t.name, "description": t.description, "is_public": t.is_public,
             "extra_specs": if is_admin(ctx) { json!(t.specs) } else { json!({}) }, "qos_specs_id": t.qos,
@@ -344,7 +356,7 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     });
     let body = json!({"os-volume_upload_image": {
         "id": v.id, "updated_at": v.updated.map(|t| t.micros()), "status": v.status,
-        "display_description": v.description, "size": v.size, "volume_type": kind, "image_id": image.id,
+        "display_description": v.description, "size": v.size, "volume_type": volume_type, "image_id": image.id,
         "container_format": "bare", "disk_format": "raw", "image_name": name, "protected": protected,
         "visibility": visibility,
     }});

@@ -9,8 +9,8 @@ use crate::{encryption, exports, find, writers};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Tables, Volume};
-use cloud_state::{Ctx, Halt, Here, Reply, State, When, rights};
+use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Metadata, Status, Tables, Volume};
+use cloud_state::{Ctx, Halt, LocalState, Reply, State, Timestamp, rights};
 use http_core::{Answer, Fault, Fields, Form};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -20,17 +20,17 @@ const GATEWAY_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The QoS specs that hosts keep to for a volume.
 pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
-    let qos = all.qos.get(all.types.get(&v.kind)?.qos.as_ref()?)?;
+    let qos = all.qos.get(all.types.get(&v.volume_type_id)?.qos.as_ref()?)?;
     (qos.consumer != "back-end" && !qos.specs.is_empty()).then_some(&qos.specs)
 }
 
 /// The way to a volume's image: where the monitors are now, and which secret of libvirt has the key.
-fn rbd_connection(here: &Here, all: &Tables, v: &Volume) -> Result<Value, Fault> {
+fn rbd_connection(local: &LocalState, all: &Tables, v: &Volume) -> Result<Value, Fault> {
     let (backend, image) =
         all.backend(&v.placement).zip(all.location(&v.id)).ok_or_else(|| lost("Volume", &v.id))?;
     let (fsid, monitors) = match image.cluster() {
         Some(fsid) => Some((fsid, &all.storage().clusters[fsid].monitors)),
-        None => here.ceph.as_ref().map(|ceph| (&ceph.fsid, &ceph.monitors)),
+        None => local.ceph.as_ref().map(|ceph| (&ceph.fsid, &ceph.monitors)),
     }
     .ok_or_else(|| Fault::busy("The Ceph cluster that has the volume was not reached yet."))?;
     let (hosts, ports): (Vec<&String>, Vec<String>) =
@@ -55,7 +55,7 @@ pub fn connection(
     let may_log_in = !rights::only_reads(ctx.caller()) && check_kept(ctx, state, a).is_ok();
     let mut info = match exports::connection(all, &v.id, grant, may_log_in) {
         Some(info) => info,
-        None => rbd_connection(ctx.here, all, v)?,
+        None => rbd_connection(ctx.local, all, v)?,
     };
     let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
     let common = [
@@ -159,7 +159,7 @@ fn connect(a: &mut Attachment, connector: Fields<'_>) -> Result<(), Fault> {
     a.host = Some(text("host")?.unwrap_or_default());
     a.device = text("mountpoint")?.or(a.device.take());
     a.mode = text("mode")?.or(a.mode.take());
-    a.status = Bond::Attaching;
+    a.status = AttachmentStatus::Attaching;
     Ok(())
 }
 
@@ -182,7 +182,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         server: named_server(ctx, state, f.text("instance_uuid", 1..=255)?)?,
         host: None,
         device: None,
-        status: Bond::Reserved,
+        status: AttachmentStatus::Reserved,
         mode: f.text("mode", 1..=10)?.filter(|_| ctx.is_from(54)).map(str::to_owned),
         attached: None,
         is_kept: is_service(ctx, state),
@@ -208,7 +208,7 @@ fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Repl
     let fault = match exports::wait(&state.volume, &v.id) {
         Ok(()) => return Ok(Answer::json(200, &json(a, connection(ctx, state, v, a, &a.id)?))),
         Err(Halt::Fault(fault)) => fault,
-        Err(_) if When::from(ctx.now).since(a.created) > GATEWAY_TIMEOUT => {
+        Err(_) if Timestamp::from(ctx.now).since(a.created) > GATEWAY_TIMEOUT => {
             Fault::busy("The volume's iSCSI target was not changed in time.")
         }
         Err(pending) => return Err(pending),
@@ -239,7 +239,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !whole(ctx)?.contains_key("os-complete") {
         return Err(Fault::bad_request("There is no such action").into());
     }
-    if a.status == Bond::Reserved {
+    if a.status == AttachmentStatus::Reserved {
         return Err(Fault::bad_request(format!("Invalid volume: attachment {} has no host yet", a.id)).into());
     }
     complete(&mut a, ctx.now.into());
@@ -248,13 +248,13 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     settle(&mut state.volume, ctx.now.into(), &volume);
     Ok(Answer::empty(204))
 }
-pub fn complete(a: &mut Attachment, now: When) {
-    (a.status, a.attached) = (Bond::Attached, Some(now));
+pub fn complete(a: &mut Attachment, now: Timestamp) {
+    (a.status, a.attached) = (AttachmentStatus::Attached, Some(now));
     a.mode.get_or_insert_with(|| "rw".into());
 }
 
 /// Ends an attachment.
-pub fn end(all: &mut Tables, now: When, id: &str) {
+pub fn end(all: &mut Tables, now: Timestamp, id: &str) {
     let Some(a) = all.attachments.get(id).cloned() else { return };
     all.attachments.remove(id);
     let is_last = all.attachments.by(AttachmentsBy::Volume(&a.volume)).next().is_none();

@@ -1,13 +1,13 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use crate::common::{
-    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, metadata, need_admin, project,
-    updated_words, whole, words,
+    ZONE, answer_list, body, display_text, flag, invalid, is_admin, links, listable, metadata, need_admin,
+    project, updated_display_text, whole,
 };
 use crate::quotas::check;
 use crate::{find, snapshots, volumes, writers};
 use cloud_state::list::Candidates;
-use cloud_state::volume::status::{free, hold, is_wanted};
+use cloud_state::volume::status::{free, hold, is_source_in_use};
 use cloud_state::volume::{
     Backup, BackupEncryption, BackupsBy, CopyStatus, SnapshotsBy, Status, Tables, Task, Volume,
 };
@@ -96,8 +96,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Some(id) => {
             let s = find::snapshot(ctx, state, id)?;
             if s.volume != v.id || s.status != CopyStatus::Available {
-                let says = format!("Invalid snapshot: {id} is no available snapshot of volume {}", v.id);
-                return Err(Fault::bad_request(says).into());
+                let message = format!("Invalid snapshot: {id} is no available snapshot of volume {}", v.id);
+                return Err(Fault::bad_request(message).into());
             }
             snapshots::check_kept_by(&v)?;
             if incremental {
@@ -108,14 +108,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let is_free = matches!(v.status, Status::Available) || force && v.status == Status::InUse;
     if snapshot.is_none() && !is_free {
-        let says = format!(
+        let message = format!(
             "Invalid volume: Backing up an in-use volume must use the force flag, and others must be available. \
              The volume is {}.",
             v.status.word()
         );
-        return Err(Fault::bad_request(says).into());
+        return Err(Fault::bad_request(message).into());
     }
-    check(state, &v.project, &v.kind, &[("backups", 1), ("backup_gigabytes", v.size)])?;
+    check(state, &v.project, &v.volume_type_id, &[("backups", 1), ("backup_gigabytes", v.size)])?;
     let id = ctx.new_uuid();
     let (mut parent, mut base) = (None, format!("volume-{}.backup.{id}", v.id));
     if incremental {
@@ -136,8 +136,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         volume: v.id.clone(),
         project: v.project.clone(),
         user: ctx.caller().token.user.clone(),
-        name: words(f, "name")?,
-        description: words(f, "description")?,
+        name: display_text(f, "name")?,
+        description: display_text(f, "description")?,
         size: v.size,
         status: CopyStatus::Creating,
         since: now,
@@ -149,7 +149,10 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         metadata: metadata(f, "metadata")?.filter(|_| ctx.is_from(43)).unwrap_or_default(),
         meta: meta(&v),
         image_metadata: v.image_metadata.clone(),
-        encryption: v.encryption.clone().map(|key| BackupEncryption { key, volume_type: v.kind.clone() }),
+        encryption: v
+            .encryption
+            .clone()
+            .map(|key| BackupEncryption { key, volume_type: v.volume_type_id.clone() }),
         created: now,
         updated: None,
     };
@@ -169,8 +172,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
     let body = body(ctx, "backup")?;
     let f = Fields(&body);
-    b.name = updated_words(f, "name", b.name)?;
-    b.description = updated_words(f, "description", b.description)?;
+    b.name = updated_display_text(f, "name", b.name)?;
+    b.description = updated_display_text(f, "description", b.description)?;
     if let Some(metadata) = metadata(f, "metadata")?.filter(|_| ctx.is_from(43)) {
         b.metadata = metadata;
     }
@@ -200,7 +203,7 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
     }
     // The data go with the last record that names them.
     if state.volume.backups.totals(BackupsBy::Data(&b.base, &b.mark)).count > 1 {
-        if is_wanted(&state.volume, &b.id) {
+        if is_source_in_use(&state.volume, &b.id) {
             return Err(Fault::bad_request("Invalid backup: It is being restored."));
         }
         state.volume.drop_row::<Backup>(&b.id);
@@ -244,7 +247,8 @@ fn check_keys(all: &Tables, b: &Backup, v: &Volume) -> Result<(), Fault> {
         (Some(_), None) | (None, Some(_)) => "Either both it and the backup must be encrypted, or neither.",
         (Some(saved), Some(key))
             if saved.key != *key
-                && (all.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0 || is_wanted(all, &v.id)) =>
+                && (all.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0
+                    || is_source_in_use(all, &v.id)) =>
         {
             "It has snapshots or is being copied, and the backup has another key."
         }
@@ -266,9 +270,9 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         None => {
             let name = f.text("name", 1..=255)?.map(str::to_owned);
             let name = name.unwrap_or_else(|| format!("restore_backup_{}", b.id));
-            let wanted =
-                volumes::Wanted { name: Some(name), backup: Some(b.id.clone()), ..Default::default() };
-            let v = volumes::add(ctx, state, wanted)?;
+            let spec =
+                volumes::VolumeSpec { name: Some(name), backup: Some(b.id.clone()), ..Default::default() };
+            let v = volumes::add(ctx, state, spec)?;
             if let Some(why) = v.why {
                 return Err(Fault::bad_request(why).into());
             }
@@ -283,11 +287,11 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 );
             }
             if v.size < b.size {
-                let says = format!(
+                let message = format!(
                     "Invalid volume: volume size {} is too small to restore backup of size {}.",
                     v.size, b.size
                 );
-                return Err(Fault::bad_request(says).into());
+                return Err(Fault::bad_request(message).into());
             }
             writers::check_unused(state, id)?;
             check_keys(&state.volume, &b, &v)?;

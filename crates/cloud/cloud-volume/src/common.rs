@@ -112,8 +112,8 @@ pub fn number(f: Fields<'_>, name: &str) -> Result<Option<u64>, Fault> {
         Value::String(s) if s.bytes().all(|b| b.is_ascii_digit()) => s.parse().ok(),
         other => other.as_u64(),
     };
-    let says = || Fault::bad_request(format!("Invalid input for field/attribute {name}. Value: {value}."));
-    number.filter(|n| (1..=i32::MAX as u64).contains(n)).ok_or_else(says).map(Some)
+    let message = || Fault::bad_request(format!("Invalid input for field/attribute {name}. Value: {value}."));
+    number.filter(|n| (1..=i32::MAX as u64).contains(n)).ok_or_else(message).map(Some)
 }
 /// True and false, as Python's clients write them, too.
 pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
@@ -126,7 +126,7 @@ pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
     }
 }
 /// A name or description; older clients put `display_` before it.
-pub fn words(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
+pub fn display_text(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
     let old = format!("display_{name}");
     let text = match f.text(name, 0..=TEXT_MAX)? {
         Some(text) => Some(text),
@@ -135,9 +135,9 @@ pub fn words(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
     Ok(text.map(|t| t.trim().to_owned()))
 }
 /// A name or description after an update: null clears it, and an absent field keeps it.
-pub fn updated_words(f: Fields<'_>, name: &str, old: Option<String>) -> Result<Option<String>, Fault> {
+pub fn updated_display_text(f: Fields<'_>, name: &str, old: Option<String>) -> Result<Option<String>, Fault> {
     let is_named = f.0.contains_key(name) || f.0.contains_key(&format!("display_{name}"));
-    if is_named { words(f, name) } else { Ok(old) }
+    if is_named { display_text(f, name) } else { Ok(old) }
 }
 /// Metadata: text under names.
 pub fn metadata(f: Fields<'_>, name: &str) -> Result<Option<Metadata>, Fault> {
@@ -161,16 +161,16 @@ pub fn checked(all: &Map<String, Value>) -> Result<Metadata, Fault> {
     all.iter().map(pair).collect()
 }
 
-/// Links to a thing: `things` is the part of the path.
-pub fn links_of(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Vec<Link> {
+/// Links to a thing: `collection` is the part of the path.
+pub fn links_of(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Vec<Link> {
     vec![
-        Link { rel: Relation::Itself, href: format!("{}/v3/{project}/{things}/{id}", ctx.root) },
-        Link { rel: Relation::Bookmark, href: format!("{}/{project}/{things}/{id}", ctx.root) },
+        Link { rel: Relation::Itself, href: format!("{}/v3/{project}/{collection}/{id}", ctx.root) },
+        Link { rel: Relation::Bookmark, href: format!("{}/{project}/{collection}/{id}", ctx.root) },
     ]
 }
 /// The same as JSON.
-pub fn links(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Value {
-    Vec::<Link>::render(links_of(ctx, project, things, id), ctx.minor())
+pub fn links(ctx: &Ctx<'_>, project: &str, collection: &str, id: &str) -> Value {
+    Vec::<Link>::render(links_of(ctx, project, collection, id), ctx.minor())
 }
 
 /// The page that the query wants, filtered and sorted, and the link to the next one. As in Cinder, each full

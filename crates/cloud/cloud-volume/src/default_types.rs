@@ -1,7 +1,7 @@
 //! The type that a project's volumes get if they name none (from 3.62 on).
 
 use crate::common::{lost, need_admin};
-use crate::kinds;
+use crate::volume_types;
 use cloud_api::volume::types::{self as api, DefaultTypeList, DefaultTypeResponse, SetDefaultType};
 use cloud_api::{NoContent, Success};
 use cloud_state::volume::DefaultType;
@@ -43,7 +43,7 @@ pub fn set(
     state.check_level(CloudLevel::V2, "default types")?;
     let name = &body.default_type.volume_type;
     let unknown = |_| Fault::bad_request(format!("Volume type {name} could not be found."));
-    let volume_type = kinds::choose(ctx, state, Some(name), None).map_err(unknown)?.id.clone();
+    let volume_type = volume_types::choose(ctx, state, Some(name), None).map_err(unknown)?.id.clone();
     let row = DefaultType { project, volume_type };
     let default_type = view(&row);
     state.volume.default_types.put(row);

@@ -6,7 +6,7 @@
 //!   write plain data to it.
 
 use crate::common::invalid;
-use crate::{find, kinds};
+use crate::{find, volume_types};
 use cloud_api::volume::types::{
     ControlLocation, CreateEncryption, Encryption, EncryptionCreated, EncryptionDetail, EncryptionOfType,
     EncryptionSettings, EncryptionUpdated, UpdateEncryption,
@@ -14,7 +14,7 @@ use cloud_api::volume::types::{
 use cloud_api::volume::volumes::VolumeEncryption;
 use cloud_api::{Accepted, Json, Render, Success};
 use cloud_state::volume::{EncryptionSpec, Tables, Volume, VolumeKey, VolumeType};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use host_state::source::Credential;
 use http_core::Fault;
 use levels::CloudLevel;
@@ -106,14 +106,15 @@ fn view(spec: &EncryptionSpec) -> Encryption {
 }
 
 fn of_type(ctx: &Ctx<'_>, state: &State) -> Result<EncryptionOfType, Fault> {
-    let detail =
-        state.volume.encryption_specs.get(&kinds::find_own(ctx, state)?.id).map(|spec| EncryptionDetail {
+    let detail = state.volume.encryption_specs.get(&volume_types::find_own(ctx, state)?.id).map(|spec| {
+        EncryptionDetail {
             encryption: view(spec),
             created_at: spec.created.utime(),
-            updated_at: spec.updated.map(When::utime),
+            updated_at: spec.updated.map(Timestamp::utime),
             deleted_at: (),
             deleted: false,
-        });
+        }
+    });
     Ok(EncryptionOfType { detail })
 }
 
@@ -137,8 +138,8 @@ pub fn show_field(ctx: &Ctx<'_>, state: &State) -> Result<Success<BTreeMap<Strin
 
 /// The id of the path's type, if its encryption may change.
 fn unused_type(ctx: &Ctx<'_>, state: &State) -> Result<String, Fault> {
-    let id = kinds::find_own(ctx, state)?.id;
-    if kinds::has_volumes(&state.volume, &id) {
+    let id = volume_types::find_own(ctx, state)?.id;
+    if volume_types::has_volumes(&state.volume, &id) {
         return Err(Fault::bad_request(format!(
             "Cannot change encryption specs. Volume type {id} is in use."
         )));
@@ -208,7 +209,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
 
 fn of_volume(ctx: &Ctx<'_>, state: &State) -> Result<VolumeEncryption, Fault> {
     let v = find::volume(ctx, state, ctx.param("volume_id"))?;
-    let settings = state.volume.encryption_specs.get(&v.kind).map(settings);
+    let settings = state.volume.encryption_specs.get(&v.volume_type_id).map(settings);
     Ok(VolumeEncryption {
         encryption_key_id: v.encryption.as_ref().map(|key| key.id.clone()),
         cipher: settings.as_ref().map(|s| s.cipher.clone()),

@@ -9,10 +9,10 @@
 use crate::common::invalid;
 use crate::scheduler::protocol;
 use cloud_state::feed::Topic;
-use cloud_state::jobs::Outcome;
+use cloud_state::jobs::JobOutcome;
 use cloud_state::storage::{Gateways, Protocol};
 use cloud_state::volume::{
-    Attachment, Export, ExportsBy, Grant, Holder, Order, Status, Tables, Task, Volume, target_name,
+    Attachment, Export, ExportsBy, Grant, Holder, Status, Tables, Task, Volume, VolumeJob, target_name,
 };
 use cloud_state::{Ctx, Halt};
 use host_state::source::{Credential, DiskSource, IscsiSource};
@@ -31,8 +31,8 @@ const INITIATOR_MAX: usize = 223;
 
 /// Whether a new attachment of a volume goes by iSCSI.
 pub fn is_chosen(all: &Tables, v: &Volume) -> bool {
-    let both = all.backend(&v.placement).zip(all.types.get(&v.kind));
-    both.is_some_and(|(backend, kind)| protocol(backend, &kind.specs) == Some(Protocol::Iscsi))
+    let both = all.backend(&v.placement).zip(all.types.get(&v.volume_type_id));
+    both.is_some_and(|(backend, volume_type)| protocol(backend, &volume_type.specs) == Some(Protocol::Iscsi))
 }
 
 fn gateways<'s>(all: &'s Tables, volume: &str) -> Option<&'s Gateways> {
@@ -130,9 +130,9 @@ pub fn connect_bare(
 ) -> Result<String, Fault> {
     if !matches!(v.status, Status::Reserved | Status::Attaching | Status::InUse) {
         let status = v.status.word();
-        let says =
+        let message =
             format!("Invalid volume: It must be reserved before it is connected by iSCSI, but is {status}.");
-        return Err(Fault::bad_request(says));
+        return Err(Fault::bad_request(message));
     }
     let key = connector_key(connector)?;
     give(ctx, all, &v.id, &key, v.is_read_only(), Holder::Client(initiator(connector)?))?;
@@ -238,12 +238,12 @@ pub fn source(all: &Tables, volume: &str, attachment: &str, host: &str) -> Optio
     }))
 }
 
-fn order(all: &Tables, export: &Export) -> Option<Order> {
+fn desired_job(all: &Tables, export: &Export) -> Option<VolumeJob> {
     let (volume, logins) = (export.volume.clone(), export.logins());
     let v = all.volumes.get(&volume)?;
     let has_image = !matches!(v.task, Some(Task::Create(_)));
     let (image, pool) = (all.location(&volume)?, all.backend(&v.placement)?.exports_pool()?);
-    (!export.is_applied && (has_image || logins.is_empty())).then_some(Order::Export {
+    (!export.is_applied && (has_image || logins.is_empty())).then_some(VolumeJob::Export {
         volume,
         image,
         pool,
@@ -252,18 +252,20 @@ fn order(all: &Tables, export: &Export) -> Option<Order> {
 }
 
 /// The volumes whose targets are not as they should be, each with its order.
-pub fn orders(all: &Tables) -> impl Iterator<Item = (&str, Order)> {
-    all.exports.by(ExportsBy::Busy).filter_map(|export| Some((export.volume.as_str(), order(all, export)?)))
+pub fn desired_jobs(all: &Tables) -> impl Iterator<Item = (&str, VolumeJob)> {
+    all.exports
+        .by(ExportsBy::Busy)
+        .filter_map(|export| Some((export.volume.as_str(), desired_job(all, export)?)))
 }
 
 /// Takes the result of such an order. One that has failed is given again for ever.
-pub fn finished(all: &mut Tables, volume: &str, done: &Order, outcome: &Outcome) {
+pub fn finished(all: &mut Tables, volume: &str, done: &VolumeJob, outcome: &JobOutcome) {
     let Some(old) =
-        all.exports.get(volume).filter(|export| order(all, export).as_ref() == Some(done)).cloned()
+        all.exports.get(volume).filter(|export| desired_job(all, export).as_ref() == Some(done)).cloned()
     else {
         return;
     };
-    let why = if let Outcome::Failed { why, .. } = outcome { Some(why.clone()) } else { None };
+    let why = if let JobOutcome::Failed { why, .. } = outcome { Some(why.clone()) } else { None };
     if why.is_some() && why == old.why {
         return;
     }

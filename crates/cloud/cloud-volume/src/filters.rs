@@ -12,7 +12,7 @@ use cloud_state::volume::{
     Attachment, Backup, Group, GroupSnapshot, GroupType, Metadata, Qos, Snapshot, Tables, Transfer, Volume,
     VolumeType,
 };
-use cloud_state::{Ctx, When};
+use cloud_state::{Ctx, Timestamp};
 use http_core::Fault;
 use http_core::query::{Comparison, boolean};
 use std::collections::BTreeMap;
@@ -36,10 +36,10 @@ pub enum Column<T> {
     /// Text that users chose.
     Text(fn(&T) -> Option<&str>),
     /// An id or a status. Its case does not count, and a list of several may be asked for.
-    Word(fn(&T) -> Option<&str>),
+    Keyword(fn(&T) -> Option<&str>),
     Number(fn(&T) -> u64),
     Bool(fn(&T) -> bool),
-    Time(fn(&T) -> Option<When>),
+    Time(fn(&T) -> Option<Timestamp>),
     Map(fn(&T) -> Metadata),
     /// `host@backend#pool` of the volume with this id. The end may be left out.
     Host(fn(&T) -> &str),
@@ -50,7 +50,7 @@ pub enum Column<T> {
     /// The `migration_status` of that volume.
     Migration(fn(&T) -> &str),
 }
-use Column::{Bool, Host, Map, Migration, Number, Service, Text, Time, Word, Zone};
+use Column::{Bool, Host, Keyword, Map, Migration, Number, Service, Text, Time, Zone};
 
 /// A record whose lists have filters.
 pub trait Filtered: Listed + Sized + 'static {
@@ -74,12 +74,12 @@ fn by_backend<T: 'static>(
 fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) -> Result<Filter<T>, Fault> {
     let alternatives = |text: String| literal::list(&text).unwrap_or_else(|| vec![text]);
     let filter: Filter<T> = match column {
-        Text(field) | Word(field) if key.ends_with('~') => {
+        Text(field) | Keyword(field) if key.ends_with('~') => {
             let part = text.to_lowercase();
             Box::new(move |t| field(t).is_some_and(|have| have.to_lowercase().contains(&part)))
         }
         Text(field) => Box::new(move |t| field(t) == Some(&text)),
-        Word(field) => {
+        Keyword(field) => {
             let wanted = alternatives(text);
             Box::new(move |t| {
                 field(t).is_some_and(|have| wanted.iter().any(|w| w.eq_ignore_ascii_case(have)))
@@ -96,8 +96,9 @@ fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) 
         Time(field) => {
             let bounds =
                 text.split(',').map(|b| Comparison::with_time(key, b)).collect::<Result<Vec<_>, _>>()?;
-            let holds =
-                move |have: When| bounds.iter().all(|(operator, at)| operator.holds(have, When::from(*at)));
+            let holds = move |have: Timestamp| {
+                bounds.iter().all(|(operator, at)| operator.holds(have, Timestamp::from(*at)))
+            };
             Box::new(move |t| field(t).is_some_and(&holds))
         }
         // As in Cinder, a value that is no dict matches nothing.
@@ -151,20 +152,20 @@ pub fn parse<T: Filtered>(ctx: &Ctx<'_>, all: &Tables) -> Result<impl Fn(&T) -> 
 impl Filtered for Volume {
     fn column(key: &str) -> Option<Column<Volume>> {
         let column: Column<Volume> = match key {
-            "id" => Word(|v| Some(&v.id)),
+            "id" => Keyword(|v| Some(&v.id)),
             "name" | "display_name" => Text(|v| v.name.as_deref()),
             "description" | "display_description" => Text(|v| v.description.as_deref()),
-            "status" => Word(|v| Some(v.status.word())),
-            "project_id" => Word(|v| Some(&v.project)),
-            "user_id" => Word(|v| Some(&v.user)),
-            "volume_type_id" => Word(|v| Some(&v.kind)),
-            "snapshot_id" => Word(|v| v.snapshot.as_deref()),
-            "source_volid" => Word(|v| v.source.as_deref()),
+            "status" => Keyword(|v| Some(v.status.word())),
+            "project_id" => Keyword(|v| Some(&v.project)),
+            "user_id" => Keyword(|v| Some(&v.user)),
+            "volume_type_id" => Keyword(|v| Some(&v.volume_type_id)),
+            "snapshot_id" => Keyword(|v| v.snapshot.as_deref()),
+            "source_volid" => Keyword(|v| v.source.as_deref()),
             "availability_zone" => Zone(|v| &v.id),
             "service_uuid" => Service(|v| &v.id),
-            "group_id" => Word(|v| v.group.as_deref()),
-            "encryption_key_id" => Word(|v| v.encryption.as_ref().map(|key| key.id.as_str())),
-            "consistencygroup_id" | "replication_status" => Word(|_| None),
+            "group_id" => Keyword(|v| v.group.as_deref()),
+            "encryption_key_id" => Keyword(|v| v.encryption.as_ref().map(|key| key.id.as_str())),
+            "consistencygroup_id" | "replication_status" => Keyword(|_| None),
             "migration_status" => Migration(|v| &v.id),
             "host" => Host(|v| &v.id),
             "size" => Number(|v| v.size),
@@ -184,17 +185,17 @@ impl Filtered for Volume {
 impl Filtered for Snapshot {
     fn column(key: &str) -> Option<Column<Snapshot>> {
         let column: Column<Snapshot> = match key {
-            "id" => Word(|s| Some(&s.id)),
+            "id" => Keyword(|s| Some(&s.id)),
             "name" | "display_name" => Text(|s| s.name.as_deref()),
             "description" | "display_description" => Text(|s| s.description.as_deref()),
-            "status" => Word(|s| Some(s.status.word())),
-            "project_id" => Word(|s| Some(&s.project)),
-            "user_id" => Word(|s| Some(&s.user)),
-            "volume_id" => Word(|s| Some(&s.volume)),
-            "volume_type_id" => Word(|s| Some(&s.kind)),
+            "status" => Keyword(|s| Some(s.status.word())),
+            "project_id" => Keyword(|s| Some(&s.project)),
+            "user_id" => Keyword(|s| Some(&s.user)),
+            "volume_id" => Keyword(|s| Some(&s.volume)),
+            "volume_type_id" => Keyword(|s| Some(&s.volume_type_id)),
             "availability_zone" => Zone(|s| &s.volume),
-            "group_snapshot_id" => Word(|s| s.group_snapshot.as_deref()),
-            "cgsnapshot_id" => Word(|_| None),
+            "group_snapshot_id" => Keyword(|s| s.group_snapshot.as_deref()),
+            "cgsnapshot_id" => Keyword(|_| None),
             "host" => Host(|s| &s.volume),
             "size" | "volume_size" => Number(|s| s.size),
             "consumes_quota" | "use_quota" => Bool(|_| true),
@@ -210,16 +211,16 @@ impl Filtered for Snapshot {
 impl Filtered for Backup {
     fn column(key: &str) -> Option<Column<Backup>> {
         let column: Column<Backup> = match key {
-            "id" => Word(|b| Some(&b.id)),
+            "id" => Keyword(|b| Some(&b.id)),
             "name" | "display_name" => Text(|b| b.name.as_deref()),
             "description" | "display_description" => Text(|b| b.description.as_deref()),
-            "status" => Word(|b| Some(b.status.word())),
-            "project_id" => Word(|b| Some(&b.project)),
-            "user_id" => Word(|b| Some(&b.user)),
-            "volume_id" => Word(|b| Some(&b.volume)),
-            "snapshot_id" => Word(|b| b.snapshot.as_deref()),
-            "parent_id" => Word(|b| b.parent.as_deref()),
-            "availability_zone" => Word(|_| Some(ZONE)),
+            "status" => Keyword(|b| Some(b.status.word())),
+            "project_id" => Keyword(|b| Some(&b.project)),
+            "user_id" => Keyword(|b| Some(&b.user)),
+            "volume_id" => Keyword(|b| Some(&b.volume)),
+            "snapshot_id" => Keyword(|b| b.snapshot.as_deref()),
+            "parent_id" => Keyword(|b| b.parent.as_deref()),
+            "availability_zone" => Keyword(|_| Some(ZONE)),
             "size" => Number(|b| b.size),
             "created_at" => Time(|b| Some(b.created)),
             "updated_at" => Time(|b| b.updated),
@@ -233,12 +234,12 @@ impl Filtered for Backup {
 impl Filtered for Attachment {
     fn column(key: &str) -> Option<Column<Attachment>> {
         let column: Column<Attachment> = match key {
-            "id" => Word(|a| Some(&a.id)),
-            "status" | "attach_status" => Word(|a| Some(a.status.word())),
-            "project_id" => Word(|a| Some(&a.project)),
-            "volume_id" => Word(|a| Some(&a.volume)),
-            "instance_id" | "instance_uuid" => Word(|a| a.server.as_deref()),
-            "attach_mode" => Word(|a| a.mode.as_deref()),
+            "id" => Keyword(|a| Some(&a.id)),
+            "status" | "attach_status" => Keyword(|a| Some(a.status.word())),
+            "project_id" => Keyword(|a| Some(&a.project)),
+            "volume_id" => Keyword(|a| Some(&a.volume)),
+            "instance_id" | "instance_uuid" => Keyword(|a| a.server.as_deref()),
+            "attach_mode" => Keyword(|a| a.mode.as_deref()),
             "attached_host" => Text(|a| a.host.as_deref()),
             "mountpoint" => Text(|a| a.device.as_deref()),
             _ => return None,
@@ -252,10 +253,10 @@ impl Filtered for Transfer {
     const STRICT_FROM: u16 = u16::MAX;
     fn column(key: &str) -> Option<Column<Transfer>> {
         let column: Column<Transfer> = match key {
-            "id" => Word(|t| Some(&t.id)),
+            "id" => Keyword(|t| Some(&t.id)),
             "name" | "display_name" => Text(|t| t.name.as_deref()),
-            "project_id" | "source_project_id" => Word(|t| Some(&t.from)),
-            "volume_id" => Word(|t| Some(&t.volume)),
+            "project_id" | "source_project_id" => Keyword(|t| Some(&t.from)),
+            "volume_id" => Keyword(|t| Some(&t.volume)),
             "no_snapshots" => Bool(|t| t.no_snapshots),
             _ => return None,
         };
@@ -267,7 +268,7 @@ impl Filtered for VolumeType {
     const STRICT_FROM: u16 = 52;
     fn column(key: &str) -> Option<Column<VolumeType>> {
         let column: Column<VolumeType> = match key {
-            "id" => Word(|t| Some(&t.id)),
+            "id" => Keyword(|t| Some(&t.id)),
             "name" => Text(|t| Some(&t.name)),
             "description" => Text(|t| t.description.as_deref()),
             "extra_specs" => Map(|t| t.specs.clone()),
@@ -280,9 +281,9 @@ impl Filtered for VolumeType {
 impl Filtered for Qos {
     fn column(key: &str) -> Option<Column<Qos>> {
         let column: Column<Qos> = match key {
-            "id" => Word(|q| Some(&q.id)),
+            "id" => Keyword(|q| Some(&q.id)),
             "name" => Text(|q| Some(&q.name)),
-            "consumer" => Word(|q| Some(&q.consumer)),
+            "consumer" => Keyword(|q| Some(&q.consumer)),
             _ => return None,
         };
         Some(column)
@@ -292,15 +293,15 @@ impl Filtered for Qos {
 impl Filtered for Group {
     fn column(key: &str) -> Option<Column<Group>> {
         let column: Column<Group> = match key {
-            "id" => Word(|g| Some(&g.id)),
+            "id" => Keyword(|g| Some(&g.id)),
             "name" => Text(|g| g.name.as_deref()),
             "description" => Text(|g| g.description.as_deref()),
-            "status" => Word(|g| Some(g.status.word())),
-            "project_id" => Word(|g| Some(&g.project)),
-            "group_type_id" => Word(|g| Some(&g.group_type)),
-            "group_snapshot_id" => Word(|g| g.source_snapshot.as_deref()),
-            "source_group_id" => Word(|g| g.source_group.as_deref()),
-            "availability_zone" => Word(|_| Some(ZONE)),
+            "status" => Keyword(|g| Some(g.status.word())),
+            "project_id" => Keyword(|g| Some(&g.project)),
+            "group_type_id" => Keyword(|g| Some(&g.group_type)),
+            "group_snapshot_id" => Keyword(|g| g.source_snapshot.as_deref()),
+            "source_group_id" => Keyword(|g| g.source_group.as_deref()),
+            "availability_zone" => Keyword(|_| Some(ZONE)),
             _ => return None,
         };
         Some(column)
@@ -310,13 +311,13 @@ impl Filtered for Group {
 impl Filtered for GroupSnapshot {
     fn column(key: &str) -> Option<Column<GroupSnapshot>> {
         let column: Column<GroupSnapshot> = match key {
-            "id" => Word(|s| Some(&s.id)),
+            "id" => Keyword(|s| Some(&s.id)),
             "name" => Text(|s| s.name.as_deref()),
             "description" => Text(|s| s.description.as_deref()),
-            "status" => Word(|s| Some(s.status.word())),
-            "project_id" => Word(|s| Some(&s.project)),
-            "group_id" => Word(|s| Some(&s.group)),
-            "group_type_id" => Word(|s| Some(&s.group_type)),
+            "status" => Keyword(|s| Some(s.status.word())),
+            "project_id" => Keyword(|s| Some(&s.project)),
+            "group_id" => Keyword(|s| Some(&s.group)),
+            "group_type_id" => Keyword(|s| Some(&s.group_type)),
             _ => return None,
         };
         Some(column)
@@ -328,7 +329,7 @@ impl Filtered for GroupType {
     const STRICT_FROM: u16 = u16::MAX;
     fn column(key: &str) -> Option<Column<GroupType>> {
         let column: Column<GroupType> = match key {
-            "id" => Word(|t| Some(&t.id)),
+            "id" => Keyword(|t| Some(&t.id)),
             "name" => Text(|t| Some(&t.name)),
             _ => return None,
         };

@@ -3,7 +3,7 @@
 //! Ring 2. Its records are in [`cloud_state::volume`].
 //! - `routes`: paths with their rules. `policy`: the rules.
 //! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `kinds` (types), `qos`,
-//!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `cloud` tells of
+//!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `about` tells of
 //!   the service itself.
 //! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
 //!   backends as Cinder shows them.
@@ -22,10 +22,10 @@
 //! In Ceph everything has the names and shapes that Cinder gives: `volume-<id>`, its snapshots
 //! `snapshot-<id>`, its backups `volume-<id>.backup.<id>`.
 
+mod about;
 mod actions;
 mod attachments;
 mod backups;
-mod cloud;
 mod common;
 mod default_types;
 mod encryption;
@@ -33,7 +33,6 @@ pub mod exports;
 mod filters;
 mod find;
 mod groups;
-mod kinds;
 mod literal;
 mod manage;
 mod messages;
@@ -60,18 +59,18 @@ mod snapshots;
 mod swap_end;
 mod swaps;
 mod transfers;
+mod volume_types;
 mod volumes;
 mod work;
 mod writers;
 
 pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{
-    Content, CopyPurpose, FoundImage, Login, Order, Saved, is_internal_snapshot, target_name,
+    Content, CopyPurpose, FoundImage, Login, Saved, VolumeJob, is_internal_snapshot, target_name,
 };
 pub use cloud_state::volume::{HEADER_BYTES, VolumeKey, image_bytes};
 pub use encryption::passphrase;
 pub use groups::progress::follow_groups;
-pub use kinds::begin;
 pub use manage::{directory, inventory};
 pub use metrics::GAUGES;
 pub use reimage::{begin_reimage, check_reimage};
@@ -82,7 +81,8 @@ pub use servers::{
     readiness, reserve, set_device,
 };
 pub use swaps::begin_swap;
-pub use volumes::Wanted;
+pub use volume_types::begin;
+pub use volumes::VolumeSpec;
 
 use cloud_state::Service;
 use http_core::{Form, Microversion, Microversions};

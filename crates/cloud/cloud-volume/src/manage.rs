@@ -3,17 +3,17 @@
 //!
 //! A request reads the pool before it changes anything, so a wrong name or a full quota is refused at once.
 
-use crate::common::{body, check_zone, flag, invalid, metadata, need_admin, words};
+use crate::common::{body, check_zone, display_text, flag, invalid, metadata, need_admin};
 use crate::quotas::{check, check_size};
 use crate::retype::{backend_at, check_backend};
-use crate::{encryption, find, kinds, snapshots, volumes, work};
+use crate::{encryption, find, snapshots, volume_types, volumes, work};
 use cloud_state::storage::{CephPool, Location};
-use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::status::is_source_in_use;
 use cloud_state::volume::{
     AttachmentsBy, FoundImage, Placement, Snapshot, SnapshotsBy, Task, Volume, VolumesBy,
     is_internal_snapshot,
 };
-use cloud_state::{Ctx, Done, Halt, Reply, State, Work};
+use cloud_state::{Ctx, Halt, Reply, State, Work, WorkResult};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 use serde_json::{Value, json};
@@ -39,8 +39,8 @@ pub fn directory(ctx: &Ctx<'_>, pool: &CephPool) -> Result<Vec<FoundImage>, Halt
 
 fn found(ctx: &Ctx<'_>, work: Work) -> Result<Vec<FoundImage>, Halt> {
     match ctx.work(work)? {
-        Done::Inventory(Ok(images)) => Ok(images),
-        Done::Inventory(Err(why)) => Err(Fault::busy(format!("The pool cannot be read: {why}")).into()),
+        WorkResult::Inventory(Ok(images)) => Ok(images),
+        WorkResult::Inventory(Err(why)) => Err(Fault::busy(format!("The pool cannot be read: {why}")).into()),
         _ => Err(Fault::busy("The pool cannot be read.").into()),
     }
 }
@@ -222,18 +222,19 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let name = reference(ctx, state, f, "volume_extension:volume_manage")?;
     let backend = backend_at(state, f.text("host", 0..=255)?)?;
     check_zone(f.text("availability_zone", 0..=255)?, [backend.zone()])?;
-    let kind = kinds::choose(ctx, state, f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()), None)?;
-    if encryption::is_encrypted(&state.volume, kind)? {
+    let volume_type =
+        volume_types::choose(ctx, state, f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()), None)?;
+    if encryption::is_encrypted(&state.volume, volume_type)? {
         return Err(invalid("An image that was made elsewhere cannot get an encrypted type.").into());
     }
     let mut v = Volume {
-        name: words(f, "name")?,
-        description: words(f, "description")?,
+        name: display_text(f, "name")?,
+        description: display_text(f, "description")?,
         metadata: metadata(f, "metadata")?.unwrap_or_default(),
         bootable: flag(f, "bootable")?.unwrap_or(false),
         task: Some(Task::Manage(name.to_owned())),
-        kind: kind.id.clone(),
-        multiattach: kind.is_multiattach(),
+        volume_type_id: volume_type.id.clone(),
+        multiattach: volume_type.is_multiattach(),
         placement: Placement { backend: Some(backend.name.clone()), image: None },
         ..volumes::new(ctx)?
     };
@@ -244,9 +245,9 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     v.size = gib(image.bytes);
     // Its room is taken already.
-    check_backend(ctx, state, backend, &v.kind, 0)?;
+    check_backend(ctx, state, backend, &v.volume_type_id, 0)?;
     check_size(state, &v.project, v.size)?;
-    check(state, &v.project, &v.kind, &[("volumes", 1), ("gigabytes", v.size)])?;
+    check(state, &v.project, &v.volume_type_id, &[("volumes", 1), ("gigabytes", v.size)])?;
     let answer = Answer::json(202, &json!({"volume": volumes::json(ctx, state, &v)}));
     state.volume.save(v);
     Ok(answer)
@@ -281,11 +282,11 @@ pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
     let is_bound = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some()
         || all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some()
         || all.exports.get(&v.id).is_some()
-        || is_wanted(all, &v.id);
+        || is_source_in_use(all, &v.id);
     if is_bound || v.task.is_some() || !volumes::is_deletable(v.status) {
-        let says = "Invalid volume: To be unmanaged, a volume must be available or in error, and must not be \
+        let message = "Invalid volume: To be unmanaged, a volume must be available or in error, and must not be \
                     attached, have snapshots, or be the source of a copy.";
-        return Err(Fault::bad_request(says).into());
+        return Err(Fault::bad_request(message).into());
     }
     work::forget(all, &v.id);
     Ok(Answer::empty(202))

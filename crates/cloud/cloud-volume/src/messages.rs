@@ -4,7 +4,7 @@ use crate::common::{answer_list, links, lost, sees};
 use crate::filters::{Column, Filtered};
 use cloud_state::list::{Candidates, Key, Listed};
 use cloud_state::volume::{Backup, BackupsBy, Snapshot, SnapshotsBy, Volume, VolumesBy};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::Answer;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -18,14 +18,14 @@ struct Message {
     resource_type: &'static str,
     event: String,
     text: String,
-    created: When,
+    created: Timestamp,
 }
 
 impl Message {
     fn json(&self, ctx: &Ctx<'_>) -> Value {
         json!({
             "id": self.id, "event_id": self.event, "user_message": self.text, "message_level": "ERROR",
-            "created_at": self.created.micros(), "guaranteed_until": When::from(ctx.now + KEPT).micros(),
+            "created_at": self.created.micros(), "guaranteed_until": Timestamp::from(ctx.now + KEPT).micros(),
             "request_id": "", "links": links(ctx, &self.project, "messages", &self.id),
             "resource_type": self.resource_type, "resource_uuid": self.id,
         })
@@ -51,12 +51,12 @@ impl Listed for Message {
 impl Filtered for Message {
     fn column(key: &str) -> Option<Column<Message>> {
         let column: Column<Message> = match key {
-            "id" | "resource_uuid" => Column::Word(|m| Some(&m.id)),
-            "project_id" => Column::Word(|m| Some(&m.project)),
-            "resource_type" => Column::Word(|m| Some(m.resource_type)),
-            "event_id" => Column::Word(|m| Some(&m.event)),
-            "message_level" => Column::Word(|_| Some("ERROR")),
-            "request_id" => Column::Word(|_| None),
+            "id" | "resource_uuid" => Column::Keyword(|m| Some(&m.id)),
+            "project_id" => Column::Keyword(|m| Some(&m.project)),
+            "resource_type" => Column::Keyword(|m| Some(m.resource_type)),
+            "event_id" => Column::Keyword(|m| Some(&m.event)),
+            "message_level" => Column::Keyword(|_| Some("ERROR")),
+            "request_id" => Column::Keyword(|_| None),
             _ => return None,
         };
         Some(column)

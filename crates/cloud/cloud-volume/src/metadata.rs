@@ -8,28 +8,28 @@ use http_core::{Answer, Fault};
 use serde_json::json;
 
 /// The thing that the path names.
-enum Thing {
+enum MetadataOwner {
     Volume(Volume),
     Snapshot(Snapshot),
 }
-impl Thing {
-    fn of(ctx: &Ctx<'_>, state: &State) -> Result<Thing, Fault> {
+impl MetadataOwner {
+    fn of(ctx: &Ctx<'_>, state: &State) -> Result<MetadataOwner, Fault> {
         match ctx.param("volume_id") {
-            "" => Ok(Thing::Snapshot(find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone())),
-            id => Ok(Thing::Volume(find::volume(ctx, state, id)?.clone())),
+            "" => Ok(MetadataOwner::Snapshot(find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone())),
+            id => Ok(MetadataOwner::Volume(find::volume(ctx, state, id)?.clone())),
         }
     }
     fn metadata(&mut self) -> &mut Metadata {
         match self {
-            Thing::Volume(v) => &mut v.metadata,
-            Thing::Snapshot(s) => &mut s.metadata,
+            MetadataOwner::Volume(v) => &mut v.metadata,
+            MetadataOwner::Snapshot(s) => &mut s.metadata,
         }
     }
     fn save(self, ctx: &Ctx<'_>, state: &mut State) {
         let now = Some(ctx.now.into());
         match self {
-            Thing::Volume(v) => state.volume.save(Volume { updated: now, ..v }),
-            Thing::Snapshot(s) => state.volume.save(Snapshot { updated: now, ..s }),
+            MetadataOwner::Volume(v) => state.volume.save(Volume { updated: now, ..v }),
+            MetadataOwner::Snapshot(s) => state.volume.save(Snapshot { updated: now, ..s }),
         }
     }
 }
@@ -43,48 +43,48 @@ fn no_key(key: &str) -> Fault {
 
 /// `GET .../metadata`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(shown(Thing::of(ctx, state)?.metadata()))
+    Ok(shown(MetadataOwner::of(ctx, state)?.metadata()))
 }
 /// `POST .../metadata`: adds these to the others.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut thing = Thing::of(ctx, state)?;
-    thing.metadata().extend(checked(&body(ctx, "metadata")?)?);
-    let answer = shown(thing.metadata());
-    thing.save(ctx, state);
+    let mut owner = MetadataOwner::of(ctx, state)?;
+    owner.metadata().extend(checked(&body(ctx, "metadata")?)?);
+    let answer = shown(owner.metadata());
+    owner.save(ctx, state);
     Ok(answer)
 }
 /// `PUT .../metadata`: these and no others.
 pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut thing = Thing::of(ctx, state)?;
-    *thing.metadata() = checked(&body(ctx, "metadata")?)?;
-    let answer = shown(thing.metadata());
-    thing.save(ctx, state);
+    let mut owner = MetadataOwner::of(ctx, state)?;
+    *owner.metadata() = checked(&body(ctx, "metadata")?)?;
+    let answer = shown(owner.metadata());
+    owner.save(ctx, state);
     Ok(answer)
 }
 /// `GET .../metadata/{key}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (mut thing, key) = (Thing::of(ctx, state)?, ctx.param("key"));
-    let value = thing.metadata().get(key).ok_or_else(|| no_key(key))?;
+    let (mut owner, key) = (MetadataOwner::of(ctx, state)?, ctx.param("key"));
+    let value = owner.metadata().get(key).ok_or_else(|| no_key(key))?;
     Ok(Answer::json(200, &json!({"meta": {key: value}})))
 }
 /// `PUT .../metadata/{key}`.
 pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut thing, key) = (Thing::of(ctx, state)?, ctx.param("key"));
+    let (mut owner, key) = (MetadataOwner::of(ctx, state)?, ctx.param("key"));
     let meta = checked(&body(ctx, "meta")?)?;
     if meta.len() != 1 || !meta.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
     }
     let answer = Answer::json(200, &json!({"meta": meta}));
-    thing.metadata().extend(meta);
-    thing.save(ctx, state);
+    owner.metadata().extend(meta);
+    owner.save(ctx, state);
     Ok(answer)
 }
 /// `DELETE .../metadata/{key}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut thing, key) = (Thing::of(ctx, state)?, ctx.param("key"));
-    if thing.metadata().remove(key).is_none() {
+    let (mut owner, key) = (MetadataOwner::of(ctx, state)?, ctx.param("key"));
+    if owner.metadata().remove(key).is_none() {
         return Err(no_key(key).into());
     }
-    thing.save(ctx, state);
+    owner.save(ctx, state);
     Ok(Answer::empty(200))
 }

@@ -2,7 +2,7 @@
 
 use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
 use cloud_state::storage::Capacity;
-use cloud_state::volume::{AttachmentsBy, Bond, Tables, Volume};
+use cloud_state::volume::{AttachmentStatus, AttachmentsBy, Tables, Volume};
 use std::collections::BTreeMap;
 
 const POOL: &[&str] = &["name", "volume_backend_name", "vendor_name"];
@@ -42,13 +42,13 @@ pub const GAUGES: &[Gauge] = &[
         name: "cinder_pool_capacity_total_gb",
         help: "GiB that the pool could hold",
         labels: POOL,
-        samples: |s| pool(s, |room| room.total_bytes),
+        samples: |s| pool(s, |capacity| capacity.total_bytes),
     },
     Gauge {
         name: "cinder_pool_capacity_free_gb",
         help: "GiB that still go into it",
         labels: POOL,
-        samples: |s| pool(s, |room| room.free_bytes),
+        samples: |s| pool(s, |capacity| capacity.free_bytes),
     },
 ];
 
@@ -61,13 +61,24 @@ fn statuses(snapshot: &Snapshot) -> Samples<'_> {
 }
 
 fn size(all: &Tables, v: &Volume) -> Sample {
-    let kind = all.types.get(&v.kind).map_or("", |kind| &kind.name);
+    let volume_type = all.types.get(&v.volume_type_id).map_or("", |volume_type| &volume_type.name);
     let mut attachments = all.attachments.by(AttachmentsBy::Volume(&v.id));
-    let attached = attachments.find(|a| matches!(a.status, Bond::Attached | Bond::Detaching));
+    let attached =
+        attachments.find(|a| matches!(a.status, AttachmentStatus::Attached | AttachmentStatus::Detaching));
     let server = attached.and_then(|a| a.server.as_deref()).unwrap_or_default();
     let (name, bootable) = (v.name.as_deref().unwrap_or_default(), v.bootable.to_string());
     sample(
-        &[&v.id, name, v.status.word(), all.zone(&v.placement), &bootable, &v.project, &v.user, kind, server],
+        &[
+            &v.id,
+            name,
+            v.status.word(),
+            all.zone(&v.placement),
+            &bootable,
+            &v.project,
+            &v.user,
+            volume_type,
+            server,
+        ],
         v.size as f64,
     )
 }

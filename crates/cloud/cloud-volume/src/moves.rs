@@ -6,18 +6,18 @@
 
 use crate::{sharing, swap_end};
 use cloud_state::compute::{Server, ServersBy};
-use cloud_state::jobs::{self, Job, Outcome};
+use cloud_state::jobs::{self, Job, JobOutcome};
 use cloud_state::storage::Location;
 use cloud_state::table::Row;
 use cloud_state::vault::mac;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
-    CopyPurpose, Discard, Move, MovePhase, MoveResult, Order, Placement, Snapshot, SnapshotsBy, Status,
-    Tables, Volume, VolumeType,
+    CopyPurpose, Discard, Move, MovePhase, MoveResult, Placement, Snapshot, SnapshotsBy, Status, Tables,
+    Volume, VolumeJob, VolumeType,
 };
-use cloud_state::{State, When, uuid_of};
+use cloud_state::{State, Timestamp, uuid_of};
 use host_state::disk_copy::{self, DiskCopy, Phase};
-use host_state::{Power, Seen};
+use host_state::{ObservedServer, Power};
 use http_core::Fault;
 use std::time::Duration;
 
@@ -30,14 +30,14 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 const CANCELLED: &str = "an administrator has cancelled it";
 
 /// An administrator's `migration_status` for a volume that does not move.
-pub(crate) fn reset_result(state: &mut State, volume: &str, word: &str) -> Result<(), Fault> {
-    match word {
+pub(crate) fn reset_result(state: &mut State, volume: &str, value: &str) -> Result<(), Fault> {
+    match value {
         "none" => drop(state.volume.move_results.remove(volume)),
         "success" | "error" if state.level() >= MoveResult::SINCE => {
             state
                 .volume
                 .move_results
-                .put(MoveResult { volume: volume.to_owned(), is_success: word == "success" });
+                .put(MoveResult { volume: volume.to_owned(), is_success: value == "success" });
         }
         _ => {
             return Err(Fault::bad_request(
@@ -115,7 +115,7 @@ fn drop_attempt(state: &mut State, m: &Move) {
     }
 }
 
-fn restart(state: &mut State, now: When, m: Move) {
+fn restart(state: &mut State, now: Timestamp, m: Move) {
     if matches!(m.phase, MovePhase::OnHost(_, Phase::Cancel)) {
         return fail(state, now, &m, CANCELLED);
     }
@@ -124,7 +124,7 @@ fn restart(state: &mut State, now: When, m: Move) {
     begin(state, Move { image, ..m });
 }
 
-fn end(state: &mut State, now: When, mut v: Volume, why: Option<String>) {
+fn end(state: &mut State, now: Timestamp, mut v: Volume, why: Option<String>) {
     let (all, id) = (&mut state.volume, v.id.clone());
     all.drop_row::<Move>(&id);
     all.move_results.put(MoveResult { volume: id.clone(), is_success: why.is_none() });
@@ -136,7 +136,7 @@ fn end(state: &mut State, now: When, mut v: Volume, why: Option<String>) {
 }
 
 /// Ends a move or swap without effect. Its guest must not have switched to the attempt's image and run on.
-pub(crate) fn fail(state: &mut State, now: When, m: &Move, why: &str) {
+pub(crate) fn fail(state: &mut State, now: Timestamp, m: &Move, why: &str) {
     drop_attempt(state, m);
     if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
         swap_end::fail(state, now, &swap, why);
@@ -151,9 +151,9 @@ pub(crate) fn set_type(state: &mut State, v: &mut Volume, volume_type: &str) {
     if multiattach != v.multiattach {
         sharing::changed(state, &v.id);
     }
-    (v.kind, v.multiattach) = (volume_type.to_owned(), multiattach);
+    (v.volume_type_id, v.multiattach) = (volume_type.to_owned(), multiattach);
     for s in own_snapshots(&state.volume, v).cloned().collect::<Vec<_>>() {
-        state.volume.save(Snapshot { kind: v.kind.clone(), ..s });
+        state.volume.save(Snapshot { volume_type_id: v.volume_type_id.clone(), ..s });
     }
 }
 
@@ -165,7 +165,7 @@ pub(crate) fn own_snapshots<'s>(all: &'s Tables, v: &'s Volume) -> impl Iterator
 /// The volume is at this place from now on, and has this type.
 pub(crate) fn arrive(
     state: &mut State,
-    now: When,
+    now: Timestamp,
     mut v: Volume,
     placement: Placement,
     volume_type: Option<&str>,
@@ -181,7 +181,7 @@ pub(crate) fn arrive(
     servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>().iter().for_each(|h| state.compute.touch(h));
 }
 
-fn complete(state: &mut State, now: When, m: Move) {
+fn complete(state: &mut State, now: Timestamp, m: Move) {
     if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
         return swap_end::switch(state, now, &swap, m);
     }
@@ -195,7 +195,7 @@ fn complete(state: &mut State, now: When, m: Move) {
 }
 
 /// Ends a move, unless the disk has switched already. Only the host that has the guest knows that.
-pub(crate) fn cancel(state: &mut State, now: When, volume: &str) {
+pub(crate) fn cancel(state: &mut State, now: Timestamp, volume: &str) {
     let Some(m) = follow(state, now, volume) else { return };
     match m.phase.clone() {
         MovePhase::OnHost(host, _) => enter(state, m, MovePhase::OnHost(host, Phase::Cancel)),
@@ -212,14 +212,14 @@ pub(crate) fn abandon(state: &mut State, volume: &str) {
 }
 
 /// Ends the swap of a volume whose server is gone.
-pub(crate) fn abandon_swap(state: &mut State, now: When, volume: &str) {
+pub(crate) fn abandon_swap(state: &mut State, now: Timestamp, volume: &str) {
     if let Some(m) = state.volume.swaps.get(volume).and(state.volume.moves.get(volume)).cloned() {
         fail(state, now, &m, "its server was deleted");
     }
 }
 
 /// Replaces an attempt that no longer fits the volume's server. Returns the move as it is then.
-fn follow(state: &mut State, now: When, volume: &str) -> Option<Move> {
+fn follow(state: &mut State, now: Timestamp, volume: &str) -> Option<Move> {
     let (m, server) = (state.volume.moves.get(volume)?.clone(), server_of(state, volume));
     let number = server.map(|s| s.desired.number);
     let fits = match &m.phase {
@@ -237,22 +237,29 @@ fn follow(state: &mut State, now: When, volume: &str) -> Option<Move> {
 }
 
 /// The leader calls this every few seconds.
-pub fn follow_servers(state: &mut State, now: When) {
+pub fn follow_servers(state: &mut State, now: Timestamp) {
     for volume in state.volume.moves.iter().map(|m| m.volume.clone()).collect::<Vec<_>>() {
         follow(state, now, &volume);
     }
 }
 
 /// A host has reported on a server that has this volume.
-pub fn hear(state: &mut State, now: When, volume: &str, host: &str, seen: &Seen) {
+pub fn handle_copy_report(
+    state: &mut State,
+    now: Timestamp,
+    volume: &str,
+    host: &str,
+    observed: &ObservedServer,
+) {
     let Some(m) = follow(state, now, volume) else { return };
     if server_of(state, volume).is_none_or(|s| s.host.as_deref() != Some(host)) {
         return;
     }
     let image = target(&state.volume, &m).map(|at| at.to_string());
-    let status = seen.copies.iter().find(|report| Some(&report.image) == image.as_ref()).map(|r| &r.status);
+    let status =
+        observed.copies.iter().find(|report| Some(&report.image) == image.as_ref()).map(|r| &r.status);
     match (m.phase.clone(), status) {
-        (MovePhase::Quiescing(at), _) if seen.wish == at && seen.done => {
+        (MovePhase::Quiescing(at), _) if observed.revision == at && observed.done => {
             enter(state, m, MovePhase::Copying(Some(at)));
         }
         (MovePhase::OnHost(host, Phase::Copy), Some(disk_copy::Status::Converged)) => {
@@ -270,7 +277,7 @@ pub fn hear(state: &mut State, now: When, volume: &str, host: &str, seen: &Seen)
     }
 }
 
-fn order(all: &Tables, m: &Move) -> Option<Order> {
+fn desired_job(all: &Tables, m: &Move) -> Option<VolumeJob> {
     let with_data = match m.phase {
         MovePhase::Copying(_) => true,
         MovePhase::Preparing { is_fake, .. } => is_fake,
@@ -290,7 +297,7 @@ fn order(all: &Tables, m: &Move) -> Option<Order> {
         None => all.volumes.get(owner)?.multiattach,
     };
     let layout = all.storage().backends.get(&m.backend)?.layout;
-    Some(Order::Copy {
+    Some(VolumeJob::Copy {
         from: all.location(&m.volume)?,
         to: target(all, m)?,
         layout,
@@ -302,32 +309,33 @@ fn order(all: &Tables, m: &Move) -> Option<Order> {
 
 /// The work in Ceph that moves want.
 pub(crate) fn jobs(all: &Tables) -> impl Iterator<Item = Job> {
-    let copies = all.moves.iter().filter_map(|m| Some((&m.image, order(all, m)?)));
+    let copies = all.moves.iter().filter_map(|m| Some((&m.image, desired_job(all, m)?)));
     let removals = all.discards.iter().filter_map(|d| {
         let volume = all.storage().backends.get(&d.backend)?.pool.locate(&d.image);
-        Some((&d.image, Order::Delete { volume }))
+        Some((&d.image, VolumeJob::Delete { volume }))
     });
-    let job = |(image, order)| Job { key: format!("{JOB_PREFIX}{image}"), order: jobs::Order::Volume(order) };
+    let job = |(image, spec)| Job { key: format!("{JOB_PREFIX}{image}"), spec: jobs::JobSpec::Volume(spec) };
     copies.chain(removals).map(job)
 }
 
 /// Takes the result of one of them.
-pub(crate) fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
-    let (jobs::Order::Volume(done), Some(image)) = (&job.order, job.key.strip_prefix(JOB_PREFIX)) else {
+pub(crate) fn finished(state: &mut State, now: Timestamp, job: &Job, outcome: &JobOutcome) {
+    let (jobs::JobSpec::Volume(done), Some(image)) = (&job.spec, job.key.strip_prefix(JOB_PREFIX)) else {
         return;
     };
-    if matches!((done, outcome), (Order::Delete { .. }, Outcome::Done)) {
+    if matches!((done, outcome), (VolumeJob::Delete { .. }, JobOutcome::Done)) {
         state.volume.discards.remove(image);
     }
     let Some(volume) = state.volume.moves.iter().find(|m| m.image == image).map(|m| m.volume.clone()) else {
         return;
     };
-    let Some(m) = follow(state, now, &volume).filter(|m| order(&state.volume, m).as_ref() == Some(done))
+    let Some(m) =
+        follow(state, now, &volume).filter(|m| desired_job(&state.volume, m).as_ref() == Some(done))
     else {
         return;
     };
     match (outcome, m.phase.clone()) {
-        (Outcome::Failed { why, again }, _) => {
+        (JobOutcome::Failed { why, again }, _) => {
             if !again || m.failing_since.is_some_and(|since| now.since(since) > TIMEOUT) {
                 return fail(state, now, &m, why);
             }

@@ -54,7 +54,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if state.volume.qos.iter().any(|q| q.name == name) {
         return Err(Fault::conflict(format!("QoS Specs {name} already exists.")).into());
     }
-    let specs = checked(&f.others(&["name", "consumer"]))?;
+    let specs = checked(&f.unknown_fields(&["name", "consumer"]))?;
     let consumer = consumer(f)?.unwrap_or_else(|| "back-end".into());
     let qos = Qos { id: ctx.new_uuid(), name, consumer, specs };
     let answer = shown(ctx, &qos)?;
@@ -67,7 +67,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "qos_specs")?;
     let f = Fields(&body);
     qos.consumer = consumer(f)?.unwrap_or(qos.consumer);
-    qos.specs.extend(checked(&f.others(&["consumer"]))?);
+    qos.specs.extend(checked(&f.unknown_fields(&["consumer"]))?);
     state.volume.qos.put(qos);
     Ok(Answer::json(200, &json!({"qos_specs": body})))
 }
@@ -110,29 +110,29 @@ pub fn associations(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all: Vec<Value> = users(state, id).into_iter().map(one).collect();
     Ok(Answer::json(200, &json!({"qos_associations": all})))
 }
-fn kind(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
+fn find_volume_type(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
     let id = ctx.request.query("vol_type_id").unwrap_or_default();
     let found = state.volume.types.get(&id).cloned();
     found.ok_or_else(|| crate::common::lost("Volume type", &id))
 }
 /// `GET .../associate?vol_type_id=`: a `GET` that changes something, as stock has it.
 pub fn associate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, kind) = (find(ctx, state)?.id.clone(), kind(ctx, state)?);
-    if kind.qos.as_ref().is_some_and(|q| *q != id) {
+    let (id, volume_type) = (find(ctx, state)?.id.clone(), find_volume_type(ctx, state)?);
+    if volume_type.qos.as_ref().is_some_and(|q| *q != id) {
         return Err(Fault::bad_request(format!(
             "Type {} is already associated with another qos specs",
-            kind.id
+            volume_type.id
         ))
         .into());
     }
-    state.volume.types.put(VolumeType { qos: Some(id), ..kind });
+    state.volume.types.put(VolumeType { qos: Some(id), ..volume_type });
     Ok(Answer::empty(202))
 }
 /// `GET .../disassociate?vol_type_id=`.
 pub fn disassociate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, kind) = (find(ctx, state)?.id.clone(), kind(ctx, state)?);
-    if kind.qos.as_ref() == Some(&id) {
-        state.volume.types.put(VolumeType { qos: None, ..kind });
+    let (id, volume_type) = (find(ctx, state)?.id.clone(), find_volume_type(ctx, state)?);
+    if volume_type.qos.as_ref() == Some(&id) {
+        state.volume.types.put(VolumeType { qos: None, ..volume_type });
     }
     Ok(Answer::empty(202))
 }

@@ -66,19 +66,24 @@ fn check_one(all: &Tables, project: &str, count: &str, quota: &str, n: u64) -> R
 }
 
 /// Refuses what a project may not use any more of a type.
-pub fn check_type(state: &State, project: &str, kind: &str, more: &[(&str, u64)]) -> Result<(), Fault> {
+pub fn check_type(
+    state: &State,
+    project: &str,
+    volume_type: &str,
+    more: &[(&str, u64)],
+) -> Result<(), Fault> {
     let all = &state.volume;
-    let type_name = all.types.get(kind).map_or("", |t| t.name.as_str());
+    let type_name = all.types.get(volume_type).map_or("", |t| t.name.as_str());
     let mut more = more.iter().filter(|(name, _)| OF_TYPES.contains(name));
     more.try_for_each(|(name, n)| {
-        check_one(all, project, &format!("{name}/{kind}"), &format!("{name}_{type_name}"), *n)
+        check_one(all, project, &format!("{name}/{volume_type}"), &format!("{name}_{type_name}"), *n)
     })
 }
 /// Refuses what a project may not use any more of.
-pub fn check(state: &State, project: &str, kind: &str, more: &[(&str, u64)]) -> Result<(), Fault> {
+pub fn check(state: &State, project: &str, volume_type: &str, more: &[(&str, u64)]) -> Result<(), Fault> {
     let all = &state.volume;
     more.iter().try_for_each(|(name, n)| check_one(all, project, name, name, *n))?;
-    check_type(state, project, kind, more)
+    check_type(state, project, volume_type, more)
 }
 /// Refuses a volume that is larger than any may be.
 pub fn check_size(state: &State, project: &str, size: u64) -> Result<(), Fault> {
@@ -141,12 +146,12 @@ pub fn defaults(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"quota_set": set})))
 }
 
-fn change(ctx: &Ctx<'_>, state: &mut State, place: &str, name: &str) -> Reply {
+fn change(ctx: &Ctx<'_>, state: &mut State, quota_key: &str, name: &str) -> Reply {
     need_admin(ctx, "volume_extension:quotas:update")?;
     let body = body(ctx, name)?;
     let known: Vec<String> = names(&state.volume).into_iter().map(|(n, _)| n).collect();
-    let mut quota = state.volume.quotas.get(place).cloned().unwrap_or_default();
-    place.clone_into(&mut quota.project);
+    let mut quota = state.volume.quotas.get(quota_key).cloned().unwrap_or_default();
+    quota_key.clone_into(&mut quota.project);
     for (key, value) in
         body.iter().filter(|(k, _)| !matches!(k.as_str(), "tenant_id" | "force" | "id" | "skip_validation"))
     {
@@ -159,7 +164,7 @@ fn change(ctx: &Ctx<'_>, state: &mut State, place: &str, name: &str) -> Reply {
             .into());
         };
         // (A class may speak of types that are not there yet.)
-        if !known.contains(key) && place != CLASS {
+        if !known.contains(key) && quota_key != CLASS {
             return Err(Fault::bad_request(format!("Bad key(s) in quota set: {key}")).into());
         }
         quota.limits.insert(key.clone(), limit);
@@ -170,7 +175,7 @@ fn change(ctx: &Ctx<'_>, state: &mut State, place: &str, name: &str) -> Reply {
     }
     state.volume.quotas.put(quota);
     let mut body = Map::new();
-    body.insert(name.to_owned(), limits_json(state, place).into());
+    body.insert(name.to_owned(), limits_json(state, quota_key).into());
     Ok(Answer::json(200, &Value::Object(body)))
 }
 /// `PUT /v3/{project_id}/os-quota-sets/{target_id}`.

@@ -11,7 +11,7 @@ use cloud_api::volume::backups::{
 };
 use cloud_api::{Created, Parse, Success};
 use cloud_state::volume::{Backup, BackupsBy, CopyStatus};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 use serde_json::{Value, json};
@@ -100,7 +100,7 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportRecord) -> Result<Cr
         return Err(refuse("Its data are those of a backup that is encrypted, or is being made or deleted."));
     }
     check(state, &project, "", &[("backups", 1), ("backup_gigabytes", size)])?;
-    let now = When::from(ctx.now);
+    let now = Timestamp::from(ctx.now);
     let backup = BackupSummary {
         id: record.id.clone(),
         name: record.display_name.clone(),
@@ -127,7 +127,7 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportRecord) -> Result<Cr
         meta: String::new(),
         image_metadata: record.driver_info.map(|info| info.image_metadata).unwrap_or_default(),
         encryption: None,
-        created: record.created_at.map_or(now, When::from).min(now),
+        created: record.created_at.map_or(now, Timestamp::from).min(now),
         updated: Some(now),
     };
     state.volume.save(row);

@@ -5,9 +5,9 @@ use crate::common::lost;
 use crate::{find, move_status, volumes};
 use cloud_api::Accepted;
 use cloud_api::volume::volumes as api;
-use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::status::is_source_in_use;
 use cloud_state::volume::{AttachmentsBy, Reimage, SnapshotsBy, Status, Task, Volume};
-use cloud_state::{Ctx, Halt, State, When};
+use cloud_state::{Ctx, Halt, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -24,7 +24,8 @@ fn check_volume(state: &State, v: &Volume) -> Result<(), Fault> {
         "has several attachments".to_owned()
     } else if v.is_read_only() {
         "is read-only".to_owned()
-    } else if is_wanted(all, &v.id) || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.is_busy) {
+    } else if is_source_in_use(all, &v.id) || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.is_busy)
+    {
         "is being copied".to_owned()
     } else {
         return Ok(());
@@ -41,7 +42,7 @@ pub fn check_reimage(ctx: &Ctx<'_>, state: &State, volume: &str, image: &str) ->
 }
 
 /// Begins to overwrite a volume. No guest may have it open.
-pub fn begin_reimage(state: &mut State, now: When, volume: &str, reimage: Reimage) -> Result<(), Fault> {
+pub fn begin_reimage(state: &mut State, now: Timestamp, volume: &str, reimage: Reimage) -> Result<(), Fault> {
     let v = state.volume.volumes.get(volume).cloned().ok_or_else(|| lost("Volume", volume))?;
     check_volume(state, &v)?;
     let image = reimage.origin.id().unwrap_or_default();

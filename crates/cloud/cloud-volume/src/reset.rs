@@ -7,11 +7,11 @@ use crate::common::need_admin;
 use crate::writers::check_unused;
 use crate::{move_status, moves, work};
 use cloud_state::volume::{AttachmentsBy, Status, Task, Volume};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 
-fn end_task(state: &mut State, v: &mut Volume, now: When) {
+fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
     let (is_settling, task) = (v.is_settling(), v.task.take());
     let writes = matches!(
         task,
@@ -34,11 +34,11 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
     if fields.iter().all(|name| f.get(name).is_none()) {
         return Err(Fault::bad_request("Must specify 'status', 'attach_status' or 'migration_status'").into());
     }
-    let now = When::from(ctx.now);
-    if let Some(word) = f.text("status", 1..=255)? {
-        let status = Status::parse(&word.to_lowercase());
+    let now = Timestamp::from(ctx.now);
+    if let Some(value) = f.text("status", 1..=255)? {
+        let status = Status::parse(&value.to_lowercase());
         v.status =
-            status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
+            status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {value}")))?;
         if matches!(v.status, Status::ErrorManaging | Status::Downloading) {
             state.check_level(CloudLevel::V2, "this status")?;
         }
@@ -62,8 +62,8 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
     let moving = move_status::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
     if let Some(moving) = moving {
         moves::cancel(state, now, &moving);
-    } else if let Some(word) = f.text("migration_status", 1..=255)? {
-        moves::reset_result(state, &id, &word.to_lowercase())?;
+    } else if let Some(value) = f.text("migration_status", 1..=255)? {
+        moves::reset_result(state, &id, &value.to_lowercase())?;
     }
     Ok(Answer::empty(202))
 }

@@ -3,9 +3,9 @@
 
 use crate::common::lost;
 use crate::{exports, move_status};
-use cloud_state::volume::status::{is_wanted, settle};
+use cloud_state::volume::status::{is_source_in_use, settle};
 use cloud_state::volume::{AttachmentsBy, RestoredDisk, SnapshotsBy, Status, Volume};
-use cloud_state::{State, When};
+use cloud_state::{State, Timestamp};
 use http_core::Fault;
 
 /// Why a volume cannot be replaced while these servers stand still.
@@ -19,8 +19,8 @@ fn obstacle(state: &State, volume: &Volume, servers: &[String]) -> Option<String
     }
 
     let mut snapshots = all.snapshots.by(SnapshotsBy::Volume(&volume.id));
-    if is_wanted(all, &volume.id)
-        || snapshots.any(|snapshot| snapshot.is_busy || is_wanted(all, &snapshot.id))
+    if is_source_in_use(all, &volume.id)
+        || snapshots.any(|snapshot| snapshot.is_busy || is_source_in_use(all, &snapshot.id))
     {
         return Some("is being copied".into());
     }
@@ -40,7 +40,7 @@ fn obstacle(state: &State, volume: &Volume, servers: &[String]) -> Option<String
 }
 
 /// Keeps all other work away from a volume. Only `servers` may have it, and the caller holds those still.
-pub fn hold(state: &mut State, now: When, id: &str, servers: &[String]) -> Result<RestoredDisk, Fault> {
+pub fn hold(state: &mut State, now: Timestamp, id: &str, servers: &[String]) -> Result<RestoredDisk, Fault> {
     let refuse = |why: &str| Fault::conflict(format!("Volume {id} cannot be restored: it {why}."));
     let volume = state.volume.volumes.get(id).cloned().ok_or_else(|| lost("Volume", id))?;
 
@@ -53,13 +53,13 @@ pub fn hold(state: &mut State, now: When, id: &str, servers: &[String]) -> Resul
         return Err(refuse("is in another cluster"));
     }
 
-    let disk = RestoredDisk { location, volume: Some((volume.id.clone(), volume.status)), draft_id: None };
+    let disk = RestoredDisk { location, volume: Some((volume.id.clone(), volume.status)), staging_id: None };
     state.volume.save(Volume { status: Status::Restoring, updated: Some(now), ..volume });
     Ok(disk)
 }
 
 /// Ends the hold. If `status` is none of the errors, the volume's attachments decide it.
-pub fn release(state: &mut State, now: When, id: &str, status: Status, why: Option<&str>) {
+pub fn release(state: &mut State, now: Timestamp, id: &str, status: Status, why: Option<&str>) {
     let Some(mut volume) = state.volume.volumes.get(id).cloned() else { return };
 
     if why.is_some() || status == Status::Available {

@@ -4,13 +4,13 @@
 use crate::common::{flag, invalid, need_admin};
 use crate::moves::{self, own_snapshots};
 use crate::quotas::check_type;
-use crate::{encryption, kinds, scheduler};
+use crate::{encryption, scheduler, volume_types};
 use cloud_state::storage::Backend;
-use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::status::is_source_in_use;
 use cloud_state::volume::{
-    AttachmentsBy, Bond, Move, MovePhase, Placement, SnapshotsBy, Status, Volume, VolumeType,
+    AttachmentStatus, AttachmentsBy, Move, MovePhase, Placement, SnapshotsBy, Status, Volume, VolumeType,
 };
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 
@@ -45,7 +45,7 @@ pub fn check_attachments(state: &State, v: &Volume, verb: &str) -> Result<(), Fa
         // libvirt would open the copy for writing.
         return Err(refuse(v, "is attached read-only, so its guest cannot copy it. Detach it first."));
     }
-    if s.task.is_some() || a.status != Bond::Attached {
+    if s.task.is_some() || a.status != AttachmentStatus::Attached {
         return Err(Fault::conflict(format!("Instance {} is busy. Try again afterwards.", s.id)));
     }
     if s.host.as_ref().and_then(|host| state.compute.hosts.get(host)).is_some_and(|host| !host.is_up()) {
@@ -78,22 +78,22 @@ fn go(
     state: &mut State,
     v: Volume,
     to: &Backend,
-    kind: Option<String>,
+    volume_type: Option<String>,
     meanwhile: Status,
 ) -> Reply {
-    let (from, now) = (source(state, &v, "migrate")?, When::from(ctx.now));
+    let (from, now) = (source(state, &v, "migrate")?, Timestamp::from(ctx.now));
     // The gateways are the backend's, and have the image open.
     if state.volume.exports.get(&v.id).is_some() {
         return Err(refuse(&v, "has an iSCSI target. It can move when it is detached.").into());
     }
     if from.pool.is_same(&to.pool) {
         let placement = Placement { backend: Some(to.name.clone()), ..v.placement.clone() };
-        moves::arrive(state, now, v, placement, kind.as_deref());
+        moves::arrive(state, now, v, placement, volume_type.as_deref());
         return Ok(Answer::empty(202));
     }
     check_attachments(state, &v, "move")?;
     check_snapshots(state, &v)?;
-    if is_wanted(&state.volume, &v.id) {
+    if is_source_in_use(&state.volume, &v.id) {
         return Err(refuse(&v, "is being copied. Move it afterwards.").into());
     }
     let m = Move {
@@ -101,7 +101,7 @@ fn go(
         project: v.project.clone(),
         size: v.size,
         backend: to.name.clone(),
-        volume_type: kind,
+        volume_type,
         image: format!("volume-{}", ctx.new_uuid()),
         phase: MovePhase::Pending,
         failures: 0,
@@ -113,7 +113,7 @@ fn go(
 }
 
 fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault> {
-    if new.id == v.kind {
+    if new.id == v.volume_type_id {
         return Err(invalid(format!("New volume_type same as original: {}.", new.name)));
     }
     if v.group.is_some() {
@@ -125,7 +125,7 @@ fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault
     if new.is_multiattach() != v.multiattach && v.status != Status::Available {
         return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed."));
     }
-    let snapshots = own_snapshots(&state.volume, v).filter(|s| s.kind != new.id);
+    let snapshots = own_snapshots(&state.volume, v).filter(|s| s.volume_type_id != new.id);
     let (count, gib) = snapshots.fold((0, v.size), |(count, gib), s| (count + 1, gib + s.size));
     let more = [("volumes", 1), ("gigabytes", gib), ("snapshots", count)];
     check_type(state, &v.project, &new.id, &more[..if count > 0 { 3 } else { 2 }])
@@ -133,21 +133,21 @@ fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault
 
 /// `os-retype`. The volume stays on its backend if that has what the new type asks for.
 pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
-    let new = kinds::choose(ctx, state, Some(f.need_text("new_type", 1..=255)?), None)?.clone();
+    let new = volume_types::choose(ctx, state, Some(f.need_text("new_type", 1..=255)?), None)?.clone();
     let may_move = match f.text("migration_policy", 0..=255)? {
         None | Some("never") => false,
         Some("on-demand") => true,
         Some(_) => return Err(invalid("migration_policy must be 'never' or 'on-demand'.").into()),
     };
-    let (from, now) = (source(state, &v, "retype")?, When::from(ctx.now));
+    let (from, now) = (source(state, &v, "retype")?, Timestamp::from(ctx.now));
     check_retype(state, &v, &new)?;
-    if scheduler::check_specs(ctx.here, &state.volume, from, &new.specs).is_ok() {
+    if scheduler::check_specs(ctx.local, &state.volume, from, &new.specs).is_ok() {
         moves::set_type(state, &mut v, &new.id);
     } else {
         // It stays in its zone, unless the type names zones.
         let zone = (!new.specs.contains_key(scheduler::ZONES_SPEC)).then(|| from.zone());
-        let request = scheduler::Request { specs: &new.specs, gib: v.size, near: None, zone };
-        let why = match scheduler::choose(ctx.here, &state.volume, &request).cloned() {
+        let request = scheduler::BackendRequest { specs: &new.specs, gib: v.size, near: None, zone };
+        let why = match scheduler::choose(ctx.local, &state.volume, &request).cloned() {
             Ok(to) if may_move => return go(ctx, state, v, &to, Some(new.id), Status::Retyping),
             Ok(_) => "It needs another backend, and its migration_policy is 'never'.".to_owned(),
             Err(why) => why,
@@ -167,16 +167,22 @@ pub fn backend_at<'s>(state: &'s State, host: Option<&str>) -> Result<&'s Backen
 }
 
 /// Refuses a backend that an administrator has named, if the scheduler would not take it.
-pub fn check_backend(ctx: &Ctx<'_>, state: &State, to: &Backend, kind: &str, gib: u64) -> Result<(), Fault> {
-    let specs = state.volume.types.get(kind).map(|t| t.specs.clone()).unwrap_or_default();
+pub fn check_backend(
+    ctx: &Ctx<'_>,
+    state: &State,
+    to: &Backend,
+    volume_type: &str,
+    gib: u64,
+) -> Result<(), Fault> {
+    let specs = state.volume.types.get(volume_type).map(|t| t.specs.clone()).unwrap_or_default();
     let fits = scheduler::check(
-        ctx.here,
+        ctx.local,
         &state.volume,
         to,
-        &scheduler::Request { specs: &specs, gib, near: None, zone: None },
+        &scheduler::BackendRequest { specs: &specs, gib, near: None, zone: None },
     );
     fits.map_err(|_| {
-        Fault::bad_request(match scheduler::check_specs(ctx.here, &state.volume, to, &specs) {
+        Fault::bad_request(match scheduler::check_specs(ctx.local, &state.volume, to, &specs) {
             Ok(()) => format!("Invalid host: {} has no room for {gib} GiB.", to.host()),
             Err(_) => {
                 format!("Invalid host: {} does not meet the extra specs of the volume's type.", to.host())
@@ -194,7 +200,7 @@ pub fn migrate(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Re
     if source(state, &v, "migrate")?.name == to.name {
         return Err(refuse(&v, "is there already: the destination host must be different.").into());
     }
-    check_backend(ctx, state, &to, &v.kind, v.size)?;
+    check_backend(ctx, state, &to, &v.volume_type_id, v.size)?;
     let meanwhile = if is_locked { Status::Maintenance } else { v.status };
     go(ctx, state, v, &to, None, meanwhile)
 }

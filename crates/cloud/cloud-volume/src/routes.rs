@@ -3,8 +3,8 @@
 use crate::common::refusal;
 use crate::groups::{snapshots as group_snapshots, types as group_types};
 use crate::{
-    actions, attachments, backups, cloud, default_types, encryption, groups, kinds, manage, messages,
-    metadata, qos, quotas, records, services, snapshots, transfers, volumes,
+    about, actions, attachments, backups, default_types, encryption, groups, manage, messages, metadata, qos,
+    quotas, records, services, snapshots, transfers, volume_types, volumes,
 };
 use cloud_route::route;
 use cloud_state::rights::Target;
@@ -43,8 +43,8 @@ const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -
 
 /// See the module's documentation. The first that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
-    read("/", Everybody, cloud::versions),
-    read("/v3", Rule("get_version", none), cloud::version),
+    read("/", Everybody, about::versions),
+    read("/v3", Rule("get_version", none), about::version),
     // The default types of projects.
     route!(Get, "/v3/default-types", ADMIN, default_types::list where 62..),
     route!(Get, "/v3/default-types/{target_id}", ADMIN, default_types::show where 62..),
@@ -127,18 +127,18 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/manageable_snapshots/detail", manage::list_snapshots),
     set(Post, "/v3/{project_id}/manageable_snapshots", manage::manage_snapshot),
     // Types.
-    get("/v3/{project_id}/types", kinds::list),
-    set(Post, "/v3/{project_id}/types", kinds::create),
-    get("/v3/{project_id}/types/{type_id}", kinds::show),
-    set(Put, "/v3/{project_id}/types/{type_id}", kinds::update),
-    set(Delete, "/v3/{project_id}/types/{type_id}", kinds::delete),
-    set(Post, "/v3/{project_id}/types/{type_id}/action", kinds::action),
-    get("/v3/{project_id}/types/{type_id}/os-volume-type-access", kinds::access),
-    get("/v3/{project_id}/types/{type_id}/extra_specs", kinds::specs),
-    set(Post, "/v3/{project_id}/types/{type_id}/extra_specs", kinds::add_specs),
-    get("/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::spec),
-    set(Put, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::set_spec),
-    set(Delete, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::remove_spec),
+    get("/v3/{project_id}/types", volume_types::list),
+    set(Post, "/v3/{project_id}/types", volume_types::create),
+    get("/v3/{project_id}/types/{type_id}", volume_types::show),
+    set(Put, "/v3/{project_id}/types/{type_id}", volume_types::update),
+    set(Delete, "/v3/{project_id}/types/{type_id}", volume_types::delete),
+    set(Post, "/v3/{project_id}/types/{type_id}/action", volume_types::action),
+    get("/v3/{project_id}/types/{type_id}/os-volume-type-access", volume_types::access),
+    get("/v3/{project_id}/types/{type_id}/extra_specs", volume_types::specs),
+    set(Post, "/v3/{project_id}/types/{type_id}/extra_specs", volume_types::add_specs),
+    get("/v3/{project_id}/types/{type_id}/extra_specs/{key}", volume_types::spec),
+    set(Put, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", volume_types::set_spec),
+    set(Delete, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", volume_types::remove_spec),
     route!(Get, "/v3/{project_id}/types/{type_id}/encryption", OWN, encryption::show),
     route!(Post, "/v3/{project_id}/types/{type_id}/encryption", OWN, encryption::create),
     route!(Get, "/v3/{project_id}/types/{type_id}/encryption/{key}", OWN, encryption::show_field),
@@ -164,9 +164,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/os-quota-class-sets/{target_id}", quotas::show_class),
     set(Put, "/v3/{project_id}/os-quota-class-sets/{target_id}", quotas::update_class),
     // The service itself.
-    route!(Get, "/v3/{project_id}/os-availability-zone", OWN, cloud::zones),
-    get("/v3/{project_id}/extensions", cloud::extensions),
-    get("/v3/{project_id}/resource_filters", cloud::filters),
+    route!(Get, "/v3/{project_id}/os-availability-zone", OWN, about::zones),
+    get("/v3/{project_id}/extensions", about::extensions),
+    get("/v3/{project_id}/resource_filters", about::filters),
     get("/v3/{project_id}/os-services", services::list),
     set(Put, "/v3/{project_id}/os-services/{what}", services::change),
     get("/v3/{project_id}/scheduler-stats/get_pools", services::pools),
@@ -176,8 +176,8 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/messages", messages::list),
     get("/v3/{project_id}/messages/{message_id}", messages::show),
     set(Delete, "/v3/{project_id}/messages/{message_id}", messages::delete),
-    route!(Get, "/v3/{project_id}/clusters", OWN, cloud::clusters where 7..),
-    route!(Get, "/v3/{project_id}/clusters/detail", OWN, cloud::clusters where 7..),
+    route!(Get, "/v3/{project_id}/clusters", OWN, about::clusters where 7..),
+    route!(Get, "/v3/{project_id}/clusters/detail", OWN, about::clusters where 7..),
     // Groups.
     route!(Get, "/v3/{project_id}/group_types", OWN, group_types::list where 11..),
     route!(Post, "/v3/{project_id}/group_types", OWN, group_types::create where 11..),

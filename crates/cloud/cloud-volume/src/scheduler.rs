@@ -4,7 +4,7 @@
 use cloud_state::storage::{Backend, Capacity, HOST_USER, Health, Owner, Protocol};
 use cloud_state::vault::mac;
 use cloud_state::volume::{Metadata, Tables, VolumesBy};
-use cloud_state::{Here, uuid_of};
+use cloud_state::{LocalState, uuid_of};
 use http_core::query::parse_bool;
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ pub const ZONES_SPEC: &str = "RESKEY:availability_zones";
 
 /// What a volume needs of its backend.
 #[derive(Clone, Copy, Debug)]
-pub struct Request<'a> {
+pub struct BackendRequest<'a> {
     /// Its type's extra specs.
     pub specs: &'a Metadata,
     /// Its size.
@@ -33,18 +33,18 @@ fn allocated_gib(all: &Tables, backend: &Backend) -> u64 {
     all.volumes.totals(VolumesBy::Backend(&backend.name)).amounts[0] + arriving
 }
 
-fn capacity(here: &Here, backend: &Backend) -> Option<Capacity> {
-    here.backends.get(&backend.name)?.capacity()
+fn capacity(local: &LocalState, backend: &Backend) -> Option<Capacity> {
+    local.backends.get(&backend.name)?.capacity()
 }
 
 /// True if the backend's cluster answered at the last look.
-pub fn is_up(here: &Here, backend: &Backend) -> bool {
-    matches!(here.backends.get(&backend.name), Some(Health::Up(_)))
+pub fn is_up(local: &LocalState, backend: &Backend) -> bool {
+    matches!(local.backends.get(&backend.name), Some(Health::Up(_)))
 }
 
 /// The FSID of a backend's cluster. That of the cloud's own is unknown until it was reached.
-pub fn fsid<'a>(here: &'a Here, backend: &'a Backend) -> Option<&'a str> {
-    backend.pool.account.cluster.as_deref().or(here.ceph.as_ref().map(|ceph| ceph.fsid.as_str()))
+pub fn fsid<'a>(local: &'a LocalState, backend: &'a Backend) -> Option<&'a str> {
+    backend.pool.account.cluster.as_deref().or(local.ceph.as_ref().map(|ceph| ceph.fsid.as_str()))
 }
 
 /// The libvirt secret that stock's Nova looks for. Cinder's default is the FSID, which two users of one
@@ -58,19 +58,19 @@ pub fn secret_for_nova(backend: &Backend, fsid: &str) -> String {
 }
 
 /// What a backend says of itself. Extra specs are compared with this.
-pub fn capabilities(here: &Here, all: &Tables, backend: &Backend) -> Value {
-    let room = |bytes: fn(Capacity) -> u64| match capacity(here, backend) {
+pub fn capabilities(local: &LocalState, all: &Tables, backend: &Backend) -> Value {
+    let capacity_of = |bytes: fn(Capacity) -> u64| match capacity(local, backend) {
         Some(capacity) => json!((gib(bytes(capacity)) * 100.0).round() / 100.0),
         None => json!("unknown"),
     };
-    let (fsid, pool) = (fsid(here, backend).unwrap_or_default(), &backend.pool);
+    let (fsid, pool) = (fsid(local, backend).unwrap_or_default(), &backend.pool);
     json!({
         "vendor_name": "Open Source", "driver_version": "1.3.0", "storage_protocol": backend.protocol,
-        "total_capacity_gb": room(|c| c.total_bytes), "free_capacity_gb": room(|c| c.free_bytes),
+        "total_capacity_gb": capacity_of(|c| c.total_bytes), "free_capacity_gb": capacity_of(|c| c.free_bytes),
         "reserved_percentage": backend.reserved_percentage, "multiattach": true,
         "thin_provisioning_support": true, "max_over_subscription_ratio": format!("{:?}", backend.over_subscription),
         "location_info": format!("ceph:/etc/ceph/ceph.conf:{fsid}:{}:{}", pool.account.user, pool.name),
-        "backend_state": if is_up(here, backend) { "up" } else { "down" }, "qos_support": true,
+        "backend_state": if is_up(local, backend) { "up" } else { "down" }, "qos_support": true,
         "volume_backend_name": backend.volume_backend_name, "replication_enabled": false,
         "allocated_capacity_gb": allocated_gib(all, backend), "filter_function": null, "goodness_function": null,
     })
@@ -116,14 +116,19 @@ fn is_unconfigured(all: &Tables) -> bool {
 }
 
 /// Refuses a backend that lacks what a type's extra specs ask for.
-pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadata) -> Result<(), String> {
+pub fn check_specs(
+    local: &LocalState,
+    all: &Tables,
+    backend: &Backend,
+    specs: &Metadata,
+) -> Result<(), String> {
     let has_zones = all.storage().backends.values().any(|backend| backend.zone.is_some());
     if has_zones
         && specs.get(ZONES_SPEC).is_some_and(|list| list.split(',').all(|zone| zone.trim() != backend.zone()))
     {
         return Err("No backend is in a zone of the volume's type.".to_owned());
     }
-    let capabilities = capabilities(here, all, backend);
+    let capabilities = capabilities(local, all, backend);
     for (key, spec) in specs {
         let name = match key.split_once(':') {
             None => key,
@@ -147,20 +152,25 @@ pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadat
 
 /// The GiB that may still be promised to volumes. `None` if the room is unknown, as in a cluster whose OSDs
 /// have not reported yet.
-fn virtual_free_gib(here: &Here, all: &Tables, backend: &Backend) -> Option<f64> {
-    let Capacity { total_bytes, free_bytes } = capacity(here, backend).filter(|c| c.total_bytes > 0)?;
+fn virtual_free_gib(local: &LocalState, all: &Tables, backend: &Backend) -> Option<f64> {
+    let Capacity { total_bytes, free_bytes } = capacity(local, backend).filter(|c| c.total_bytes > 0)?;
     let reserved = gib(total_bytes) * f64::from(backend.reserved_percentage) / 100.0;
     let unpromised = gib(total_bytes) * backend.over_subscription - allocated_gib(all, backend) as f64;
     Some(unpromised.min((gib(free_bytes) - reserved) * backend.over_subscription))
 }
 
 /// Refuses a backend that cannot take one more such volume. The reason is for tenants, and names no backend.
-pub fn check(here: &Here, all: &Tables, backend: &Backend, request: &Request<'_>) -> Result<(), String> {
-    check_specs(here, all, backend, request.specs)?;
+pub fn check(
+    local: &LocalState,
+    all: &Tables,
+    backend: &Backend,
+    request: &BackendRequest<'_>,
+) -> Result<(), String> {
+    check_specs(local, all, backend, request.specs)?;
     if backend.disabled.is_some() {
         return Err("The backends for the volume's type are disabled.".to_owned());
     }
-    let is_full = virtual_free_gib(here, all, backend).is_some_and(|free| free < request.gib as f64);
+    let is_full = virtual_free_gib(local, all, backend).is_some_and(|free| free < request.gib as f64);
     if is_full && !is_unconfigured(all) {
         return Err(format!("No backend for the volume's type has room for {} GiB.", request.gib));
     }
@@ -168,24 +178,28 @@ pub fn check(here: &Here, all: &Tables, backend: &Backend, request: &Request<'_>
 }
 
 /// The backend for a new volume. One that does not answer is taken only if no other fits: the volume waits.
-pub fn choose<'s>(here: &Here, all: &'s Tables, request: &Request<'_>) -> Result<&'s Backend, String> {
+pub fn choose<'s>(
+    local: &LocalState,
+    all: &'s Tables,
+    request: &BackendRequest<'_>,
+) -> Result<&'s Backend, String> {
     let backends =
         || all.storage().backends.values().filter(|b| request.zone.is_none_or(|zone| zone == b.zone()));
     let rank = |backend: &Backend| {
-        let free = virtual_free_gib(here, all, backend).unwrap_or(0.0) as u64;
+        let free = virtual_free_gib(local, all, backend).unwrap_or(0.0) as u64;
         let fewer = std::cmp::Reverse(allocated_gib(all, backend));
         (
             request.near == Some(backend.name.as_str()),
             backend.zone.is_none(),
-            is_up(here, backend),
+            is_up(local, backend),
             free,
             fewer,
         )
     };
-    let best = backends().filter(|b| check(here, all, b, request).is_ok()).max_by_key(|b| rank(b));
+    let best = backends().filter(|b| check(local, all, b, request).is_ok()).max_by_key(|b| rank(b));
     best.ok_or_else(|| {
-        let closest = backends().max_by_key(|b| check_specs(here, all, b, request.specs).is_ok());
-        let why = closest.and_then(|backend| check(here, all, backend, request).err());
+        let closest = backends().max_by_key(|b| check_specs(local, all, b, request.specs).is_ok());
+        let why = closest.and_then(|backend| check(local, all, backend, request).err());
         format!("No valid backend was found. {}", why.as_deref().unwrap_or("The cloud has none."))
     })
 }

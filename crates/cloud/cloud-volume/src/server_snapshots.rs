@@ -2,7 +2,7 @@
 
 use crate::{find, quotas, snapshots};
 use cloud_state::volume::{CopyStatus, Snapshot};
-use cloud_state::{Ctx, State, When};
+use cloud_state::{Ctx, State, Timestamp};
 use http_core::{Fault, Fields};
 use serde_json::Map;
 
@@ -11,13 +11,13 @@ pub fn snapshot_for(ctx: &Ctx<'_>, state: &mut State, volume: &str, name: String
     let v = find::volume(ctx, state, volume)?;
     snapshots::check_volume(state, v, true)?;
     let s = Snapshot { name: Some(name), ..snapshots::new(ctx, v, Fields(&Map::new()))? };
-    quotas::check(state, &s.project, &s.kind, &[("snapshots", 1), ("gigabytes", s.size)])?;
+    quotas::check(state, &s.project, &s.volume_type_id, &[("snapshots", 1), ("gigabytes", s.size)])?;
     state.volume.save(s.clone());
     Ok(s)
 }
 
 /// Begins to delete a snapshot, if it is this project's and its owner could do so now.
-pub fn delete_snapshot_of(state: &mut State, now: When, project: &str, id: &str) {
+pub fn delete_snapshot_of(state: &mut State, now: Timestamp, project: &str, id: &str) {
     let s =
         state.volume.snapshots.get(id).filter(|s| s.project == project && s.status == CopyStatus::Available);
     let s = s.filter(|s| s.group_snapshot.is_none());

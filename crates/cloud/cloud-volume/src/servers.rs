@@ -7,12 +7,12 @@
 
 use crate::attachments::{check_free, complete, end, front_end_qos};
 use crate::common::lost;
-use crate::volumes::{self, Wanted};
+use crate::volumes::{self, VolumeSpec};
 use crate::{exports, find, moves};
 use cloud_state::storage::Health;
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Task, Volume};
-use cloud_state::{Ctx, State, When};
+use cloud_state::volume::{Attachment, AttachmentStatus, AttachmentsBy, Metadata, Status, Task, Volume};
+use cloud_state::{Ctx, State, Timestamp};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -80,7 +80,7 @@ fn bond(ctx: &Ctx<'_>, state: &State, v: &Volume, server: &str, device: Option<&
         server: Some(server.to_owned()),
         host: None,
         device: device.map(str::to_owned),
-        status: Bond::Reserved,
+        status: AttachmentStatus::Reserved,
         mode: Some(if is_read_only { "ro" } else { "rw" }.into()),
         attached: None,
         is_kept: true,
@@ -100,7 +100,7 @@ pub fn reserve(
     check_free(state, &v)?;
     // The host's libvirt would wait for that cluster, and has few calls for all of the host's servers.
     let backend = state.volume.backend(&v.placement).filter(|backend| backend.pool.account.cluster.is_some());
-    if backend.is_some_and(|backend| matches!(ctx.here.backends.get(&backend.name), Some(Health::Down(_)))) {
+    if backend.is_some_and(|backend| matches!(ctx.local.backends.get(&backend.name), Some(Health::Down(_)))) {
         return Err(Fault::conflict(format!("The backend of volume {} is down. Try again later.", v.id)));
     }
     if state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).any(|a| a.server.as_deref() == Some(server))
@@ -118,11 +118,11 @@ pub fn reserve(
 pub fn create_for(
     ctx: &Ctx<'_>,
     state: &mut State,
-    wanted: Wanted,
+    spec: VolumeSpec,
     server: &str,
     device: Option<&str>,
 ) -> Result<Disk, Fault> {
-    let v = volumes::add(ctx, state, wanted)?;
+    let v = volumes::add(ctx, state, spec)?;
     let a = bond(ctx, state, &v, server, device);
     exports::reserve(ctx, &mut state.volume, &v, &a)?;
     let disk = Disk {
@@ -159,14 +159,14 @@ pub fn of_server(state: &State, server: &str) -> Vec<Disk> {
         volume: a.volume.clone(),
         device: a.device.clone(),
         size: all.volumes.get(&a.volume).map_or(0, |v| v.size),
-        is_attached: matches!(a.status, Bond::Attached | Bond::Detaching),
+        is_attached: matches!(a.status, AttachmentStatus::Attached | AttachmentStatus::Detaching),
     };
     all.attachments.by(AttachmentsBy::Server(server)).map(disk).collect()
 }
 
 fn change(
     state: &mut State,
-    now: When,
+    now: Timestamp,
     attachment: &str,
     f: impl FnOnce(&mut Attachment),
 ) -> Result<(), Fault> {
@@ -179,25 +179,25 @@ fn change(
     Ok(())
 }
 /// A host opens it.
-pub fn connect(state: &mut State, now: When, attachment: &str, host: &str) -> Result<(), Fault> {
+pub fn connect(state: &mut State, now: Timestamp, attachment: &str, host: &str) -> Result<(), Fault> {
     change(state, now, attachment, |a| {
         a.host = Some(host.to_owned());
         // (A server that moves to another host keeps what it has.)
-        if a.status == Bond::Reserved {
-            a.status = Bond::Attaching;
+        if a.status == AttachmentStatus::Reserved {
+            a.status = AttachmentStatus::Attaching;
         }
     })
 }
 /// The server has it.
-pub fn attached(state: &mut State, now: When, attachment: &str) -> Result<(), Fault> {
+pub fn attached(state: &mut State, now: Timestamp, attachment: &str) -> Result<(), Fault> {
     change(state, now, attachment, |a| complete(a, now))
 }
 /// The server is asked to give it up.
-pub fn begin_detaching(state: &mut State, now: When, attachment: &str) -> Result<(), Fault> {
-    change(state, now, attachment, |a| a.status = Bond::Detaching)
+pub fn begin_detaching(state: &mut State, now: Timestamp, attachment: &str) -> Result<(), Fault> {
+    change(state, now, attachment, |a| a.status = AttachmentStatus::Detaching)
 }
 /// The server does not have it (any more). `delete`: the volume goes with it (`delete_on_termination`).
-pub fn detach(state: &mut State, now: When, attachment: &str, delete: bool) {
+pub fn detach(state: &mut State, now: Timestamp, attachment: &str, delete: bool) {
     let volume = state.volume.attachments.get(attachment).map(|a| a.volume.clone());
     if let Some(volume) = &volume {
         moves::abandon_swap(state, now, volume);

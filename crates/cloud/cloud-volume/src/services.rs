@@ -1,11 +1,11 @@
 //! Backends as administrators see Cinder's: services, hosts, pools and capabilities.
 
 use crate::common::{ZONE, need_admin, whole};
-use crate::{kinds, scheduler};
+use crate::{scheduler, volume_types};
 use cloud_state::storage::{Backend, Storage};
 use cloud_state::table::Row;
 use cloud_state::volume::{SnapshotsBy, VolumesBy};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -29,12 +29,12 @@ impl Service<'_> {
 }
 
 fn services<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<Service<'s>> {
-    let is_up = ctx.here.ceph.is_some();
+    let is_up = ctx.local.ceph.is_some();
     let shared = |binary| Service { binary, host: Backend::MACHINE.to_owned(), is_up, backend: None };
     let backends = state.storage().backends.values().map(|backend| Service {
         binary: VOLUME,
         host: backend.service(),
-        is_up: scheduler::is_up(ctx.here, backend),
+        is_up: scheduler::is_up(ctx.local, backend),
         backend: Some(backend),
     });
     [shared("cinder-backup")].into_iter().chain(backends).chain([shared("cinder-scheduler")]).collect()
@@ -52,7 +52,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         let mut body = json!({
             "binary": s.binary, "host": s.host, "zone": s.zone(),
             "status": if s.disabled().is_some() { "disabled" } else { "enabled" }, "state": state,
-            "updated_at": When::from(ctx.now).micros(), "disabled_reason": s.disabled().filter(|r| !r.is_empty()),
+            "updated_at": Timestamp::from(ctx.now).micros(), "disabled_reason": s.disabled().filter(|r| !r.is_empty()),
         });
         if s.binary == VOLUME {
             body["replication_status"] = "disabled".into();
@@ -115,9 +115,11 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
         match key.as_str() {
             "name" => backends.retain(|backend| backend.host() == value),
             "volume_type" => {
-                let specs = kinds::choose(ctx, state, Some(&value), None).ok().map(|kind| &kind.specs);
+                let specs = volume_types::choose(ctx, state, Some(&value), None)
+                    .ok()
+                    .map(|volume_type| &volume_type.specs);
                 backends
-                    .retain(|b| specs.is_some_and(|s| scheduler::check_specs(ctx.here, all, b, s).is_ok()));
+                    .retain(|b| specs.is_some_and(|s| scheduler::check_specs(ctx.local, all, b, s).is_ok()));
             }
             _ if key == "detail" || !ctx.is_from(28) => {}
             _ if ctx.is_from(31) => {
@@ -125,7 +127,7 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
                 return Err(Fault::bad_request(message).into());
             }
             _ => backends.retain(|backend| {
-                let capabilities = scheduler::capabilities(ctx.here, all, backend);
+                let capabilities = scheduler::capabilities(ctx.local, all, backend);
                 capabilities.get(&key).is_some_and(|have| scheduler::satisfies(have, &value))
             }),
         }
@@ -134,8 +136,8 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show = |backend: &Backend| {
         let mut pool = json!({"name": backend.host()});
         if is_detailed {
-            pool["capabilities"] = scheduler::capabilities(ctx.here, all, backend);
-            pool["capabilities"]["timestamp"] = When::from(ctx.now).micros().into();
+            pool["capabilities"] = scheduler::capabilities(ctx.local, all, backend);
+            pool["capabilities"]["timestamp"] = Timestamp::from(ctx.now).micros().into();
         }
         pool
     };
@@ -151,7 +153,7 @@ pub fn hosts(ctx: &Ctx<'_>, state: &State) -> Reply {
         json!({
             "host_name": s.host, "service": s.binary, "zone": s.zone(),
             "service-status": if s.is_up { "available" } else { "unavailable" }, "service-state": "enabled",
-            "last-update": When::from(ctx.now).micros(),
+            "last-update": Timestamp::from(ctx.now).micros(),
         })
     });
     Ok(Answer::json(200, &json!({"hosts": all.collect::<Value>()})))
@@ -192,7 +194,7 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /v3/{project_id}/capabilities/{host}`.
 pub fn capabilities(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:capabilities")?;
-    let all = scheduler::capabilities(ctx.here, &state.volume, named(ctx, state)?);
+    let all = scheduler::capabilities(ctx.local, &state.volume, named(ctx, state)?);
     let property =
         |title, description| json!({"title": title, "description": description, "type": "boolean"});
     let body = json!({

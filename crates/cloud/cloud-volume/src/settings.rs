@@ -136,10 +136,10 @@ fn check_contents(state: &State, new: &Storage) -> Result<(), String> {
         ("servers", &old.disks.pool, &new.disks.pool, state.compute.servers.totals(ServersBy::All).count),
         ("backups", &old.backups, &new.backups, state.volume.backups.len()),
     ];
-    if let Some((things, pool, ..)) =
+    if let Some((contents, pool, ..)) =
         stores.iter().find(|(_, old, new, count)| *count > 0 && !old.is_same(new))
     {
-        return Err(format!("The pool of {things} stays {} while the cloud has {things}.", pool.name));
+        return Err(format!("The pool of {contents} stays {} while the cloud has {contents}.", pool.name));
     }
     for fence in state.compute.fences.iter() {
         if let Some(fsid) = fence.clusters.keys().find(|fsid| !new.clusters.contains_key(*fsid)) {

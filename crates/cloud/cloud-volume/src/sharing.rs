@@ -2,11 +2,11 @@
 //! from before format level 2. Writers of a shared volume would take an exclusive lock from each other.
 
 use cloud_state::State;
-use cloud_state::volume::{Order, Sharing, Status, Tables, Volume, VolumesBy};
+use cloud_state::volume::{Sharing, Status, Tables, Volume, VolumeJob, VolumesBy};
 use levels::CloudLevel;
 
 /// The volumes whose features are not known to be right, each with its order.
-pub fn orders(state: &State) -> impl Iterator<Item = (&str, Order)> {
+pub fn desired_jobs(state: &State) -> impl Iterator<Item = (&str, VolumeJob)> {
     let all = &state.volume;
     let to_share = all
         .volumes
@@ -21,7 +21,7 @@ pub fn orders(state: &State) -> impl Iterator<Item = (&str, Order)> {
     };
     let ready = to_share.chain(to_lock).filter(is_ready);
     ready.filter_map(|v| {
-        Some((v.id.as_str(), Order::Share { volume: all.location(&v.id)?, shared: v.multiattach }))
+        Some((v.id.as_str(), VolumeJob::Share { volume: all.location(&v.id)?, shared: v.multiattach }))
     })
 }
 

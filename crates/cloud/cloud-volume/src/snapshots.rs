@@ -1,12 +1,13 @@
 //! Snapshots of volumes.
 
 use crate::common::{
-    answer_list, body, flag, is_admin, listable, metadata, need_admin, updated_words, whole, words,
+    answer_list, body, display_text, flag, is_admin, listable, metadata, need_admin, updated_display_text,
+    whole,
 };
 use crate::quotas::check;
 use crate::{find, move_status};
 use cloud_state::list::Candidates;
-use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::status::is_source_in_use;
 use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -83,10 +84,10 @@ pub fn new(ctx: &Ctx<'_>, v: &Volume, f: Fields<'_>) -> Result<Snapshot, Fault> 
         volume: v.id.clone(),
         project: v.project.clone(),
         user: ctx.caller().token.user.clone(),
-        name: words(f, "name")?,
-        description: words(f, "description")?,
+        name: display_text(f, "name")?,
+        description: display_text(f, "description")?,
         size: v.size,
-        kind: v.kind.clone(),
+        volume_type_id: v.volume_type_id.clone(),
         status: CopyStatus::Creating,
         since: now,
         why: None,
@@ -102,7 +103,7 @@ pub fn new(ctx: &Ctx<'_>, v: &Volume, f: Fields<'_>) -> Result<Snapshot, Fault> 
 
 /// Stores it, within the project's limits.
 pub fn add(ctx: &Ctx<'_>, state: &mut State, s: Snapshot) -> Reply {
-    check(state, &s.project, &s.kind, &[("snapshots", 1), ("gigabytes", s.size)])?;
+    check(state, &s.project, &s.volume_type_id, &[("snapshots", 1), ("gigabytes", s.size)])?;
     let answer = Answer::json(202, &json!({"snapshot": json(ctx, &s)}));
     state.volume.save(s);
     Ok(answer)
@@ -127,8 +128,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if body.is_empty() {
         return Err(Fault::bad_request("Invalid input for field/attribute snapshot: it is empty").into());
     }
-    s.name = updated_words(f, "name", s.name)?;
-    s.description = updated_words(f, "description", s.description)?;
+    s.name = updated_display_text(f, "name", s.name)?;
+    s.description = updated_display_text(f, "description", s.description)?;
     s.updated = Some(ctx.now.into());
     let answer = Answer::json(200, &json!({"snapshot": json(ctx, &s)}));
     state.volume.save(s);
@@ -142,8 +143,8 @@ pub fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) 
     }
     let may = matches!(s.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting);
     if !(may && s.group_snapshot.is_none() || force) {
-        let says = "Invalid snapshot: Snapshot status must be available or error or error_deleting and must not be part of a group.";
-        return Err(Fault::bad_request(says));
+        let message = "Invalid snapshot: Snapshot status must be available or error or error_deleting and must not be part of a group.";
+        return Err(Fault::bad_request(message));
     }
     let now = ctx.now.into();
     let status = CopyStatus::Deleting;
@@ -170,8 +171,8 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if all.contains_key("os-unmanage") {
         return unmanage(ctx, state, &s);
     }
-    let (reset, told) = (f.object("os-reset_status")?, f.object("os-update_snapshot_status")?);
-    let Some(to) = reset.or(told) else {
+    let (reset, update) = (f.object("os-reset_status")?, f.object("os-update_snapshot_status")?);
+    let Some(to) = reset.or(update) else {
         return Err(Fault::absent("this action of snapshots").into());
     };
     let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
@@ -212,10 +213,10 @@ fn check_reported(s: &Snapshot, status: CopyStatus) -> Result<(), Fault> {
 fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
     need_admin(ctx, "snapshot_extension:snapshot_unmanage")?;
     let is_at_rest = matches!(s.status, CopyStatus::Available | CopyStatus::Error) && !s.is_busy;
-    if !is_at_rest || s.group_snapshot.is_some() || is_wanted(&state.volume, &s.id) {
-        let says = "Invalid snapshot: To be unmanaged, a snapshot must be available or in error, and must not \
+    if !is_at_rest || s.group_snapshot.is_some() || is_source_in_use(&state.volume, &s.id) {
+        let message = "Invalid snapshot: To be unmanaged, a snapshot must be available or in error, and must not \
                     be part of a group snapshot or the source of a copy.";
-        return Err(Fault::bad_request(says).into());
+        return Err(Fault::bad_request(message).into());
     }
     state.volume.drop_row::<Snapshot>(&s.id);
     Ok(Answer::empty(202))

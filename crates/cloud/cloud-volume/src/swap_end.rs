@@ -4,22 +4,24 @@ use crate::attachments::{complete, end};
 use crate::moves;
 use cloud_state::compute::{Action, Source};
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Discard, Move, Status, Swap, Task, Volume};
-use cloud_state::{State, When};
+use cloud_state::volume::{
+    Attachment, AttachmentStatus, AttachmentsBy, Discard, Move, Status, Swap, Task, Volume,
+};
+use cloud_state::{State, Timestamp};
 
 /// The old volume has one attachment as long as it is swapped.
 fn attachment_of(state: &State, volume: &str) -> Option<Attachment> {
     state.volume.attachments.by(AttachmentsBy::Volume(volume)).next().cloned()
 }
 
-pub(crate) fn set_bond(state: &mut State, now: When, volume: &str, status: Bond) {
+pub(crate) fn set_bond(state: &mut State, now: Timestamp, volume: &str, status: AttachmentStatus) {
     if let Some(a) = attachment_of(state, volume) {
         state.volume.attachments.put(Attachment { status, ..a });
         settle(&mut state.volume, now, volume);
     }
 }
 
-fn forget(state: &mut State, now: When, swap: &Swap, failed: Option<String>) {
+fn forget(state: &mut State, now: Timestamp, swap: &Swap, failed: Option<String>) {
     state.volume.swaps.remove(&swap.volume);
     state.volume.drop_row::<Move>(&swap.volume);
     if let Some(action) = state.compute.actions.get(&swap.action).cloned() {
@@ -28,18 +30,18 @@ fn forget(state: &mut State, now: When, swap: &Swap, failed: Option<String>) {
 }
 
 /// The server keeps the old volume, and the new one is free again.
-pub(crate) fn fail(state: &mut State, now: When, swap: &Swap, why: &str) {
+pub(crate) fn fail(state: &mut State, now: Timestamp, swap: &Swap, why: &str) {
     let why = Some(format!("The volume was not swapped for {}: {why}", swap.new_volume));
     if let Some(v) = state.volume.volumes.get(&swap.volume).cloned() {
         state.volume.save(Volume { why: why.clone(), since: now, updated: Some(now), ..v });
     }
     forget(state, now, swap, why);
     end(&mut state.volume, now, &swap.attachment);
-    set_bond(state, now, &swap.volume, Bond::Attached);
+    set_bond(state, now, &swap.volume, AttachmentStatus::Attached);
 }
 
 /// The copy becomes the new volume's image, and that volume the server's disk.
-pub(crate) fn switch(state: &mut State, now: When, swap: &Swap, m: Move) {
+pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
     let parts = || {
         let (all, server) = (&state.volume, moves::server_of(state, &swap.volume)?.clone());
         let attachments =

@@ -7,8 +7,8 @@
 use crate::retype::{check_attachments, refuse, source};
 use crate::swap_end::set_bond;
 use crate::{encryption, exports, find, move_status, moves, servers};
-use cloud_state::volume::status::is_wanted;
-use cloud_state::volume::{AttachmentsBy, Bond, Move, MovePhase, SnapshotsBy, Swap, Volume};
+use cloud_state::volume::status::is_source_in_use;
+use cloud_state::volume::{AttachmentStatus, AttachmentsBy, Move, MovePhase, SnapshotsBy, Swap, Volume};
 use cloud_state::{Ctx, State};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -36,7 +36,7 @@ fn check_new(state: &State, old: &Volume, new: &Volume) -> Result<(), Fault> {
     let all = &state.volume;
     let why = if all.snapshots.by(SnapshotsBy::Volume(&new.id)).next().is_some() {
         "has snapshots, which a swap would lose. Delete them, or swap to a new volume."
-    } else if is_wanted(all, &new.id) {
+    } else if is_source_in_use(all, &new.id) {
         "is being copied. Swap to it afterwards."
     } else if new.is_read_only() {
         "is read-only."
@@ -73,7 +73,7 @@ pub fn begin_swap(
     check_new(state, &old, &new)?;
     let attachment = servers::reserve(ctx, state, &new.id, server, None)?;
     state.volume.save(Volume { why: None, since: ctx.now.into(), ..old.clone() });
-    set_bond(state, ctx.now.into(), &old.id, Bond::Detaching);
+    set_bond(state, ctx.now.into(), &old.id, AttachmentStatus::Detaching);
     let swap = Swap { volume: old.id.clone(), new_volume: new.id, attachment: attachment.clone(), action };
     state.volume.swaps.put(swap);
     let m = Move {

@@ -1,6 +1,6 @@
 //! Transfers: a volume goes to another project. Whoever has the key takes it.
 
-use crate::common::{answer_list, body, flag, links, listable, lost, project, words};
+use crate::common::{answer_list, body, display_text, flag, links, listable, lost, project};
 use crate::find;
 use crate::quotas::check;
 use cloud_state::list::Candidates;
@@ -82,7 +82,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let transfer = Transfer {
         id: ctx.new_uuid(),
         volume: v.id.clone(),
-        name: words(f, "name")?,
+        name: display_text(f, "name")?,
         key: key.clone(),
         from: v.project.clone(),
         no_snapshots: flag(f, "no_snapshots")?.unwrap_or(false) && ctx.is_from(55),
@@ -115,8 +115,8 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "accept")?;
     let key = Fields(&body).need_text("auth_key", 1..=255)?;
     if !bool::from(key.as_bytes().ct_eq(t.key.as_bytes())) {
-        let says = format!("Invalid auth key: Attempt to transfer {} with invalid auth key.", t.id);
-        return Err(Fault::bad_request(says).into());
+        let message = format!("Invalid auth key: Attempt to transfer {} with invalid auth key.", t.id);
+        return Err(Fault::bad_request(message).into());
     }
     let (project, user) = (project(ctx)?, ctx.caller().token.user.clone());
     let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
@@ -128,7 +128,7 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if project != v.project {
         let size = v.size + snapshots.iter().map(|s| s.size).sum::<u64>();
         let more = [("volumes", 1), ("gigabytes", size), ("snapshots", snapshots.len() as u64)];
-        check(state, &project, &v.kind, &more)?;
+        check(state, &project, &v.volume_type_id, &more)?;
     }
     for s in snapshots {
         state.volume.save(Snapshot { project: project.clone(), user: user.clone(), ..s });

@@ -1,20 +1,20 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use crate::common::{
-    answer_list, body, check_zone, flag, invalid, is_admin, links, listable, lost, metadata, number, project,
-    service_id, updated_words, words,
+    answer_list, body, check_zone, display_text, flag, invalid, is_admin, links, listable, lost, metadata,
+    number, project, service_id, updated_display_text,
 };
 use crate::quotas::{check, check_size};
-use crate::{encryption, find, kinds, move_status, moves, scheduler, snapshots, work};
+use crate::{encryption, find, move_status, moves, scheduler, snapshots, volume_types, work};
 use cloud_image as image;
 use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
 use cloud_state::volume::status::hold;
 use cloud_state::volume::{
-    Attachment, AttachmentsBy, Bond, CopyStatus, Metadata, Origin, Placement, SnapshotsBy, Status, Task,
-    TransfersBy, Volume, VolumesBy,
+    Attachment, AttachmentStatus, AttachmentsBy, CopyStatus, Metadata, Origin, Placement, SnapshotsBy,
+    Status, Task, TransfersBy, Volume, VolumesBy,
 };
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Reply, State, Timestamp};
 use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 use serde_json::{Map, Value, json};
@@ -32,8 +32,8 @@ fn attached_json(a: &Attachment) -> Value {
 /// As `POST` and `PUT` show a volume; `GET` has more.
 pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     let all = &state.volume;
-    let kind = all.types.get(&v.kind).map(|t| t.name.as_str());
-    let has = |a: &&Attachment| matches!(a.status, Bond::Attached | Bond::Detaching);
+    let volume_type = all.types.get(&v.volume_type_id).map(|t| t.name.as_str());
+    let has = |a: &&Attachment| matches!(a.status, AttachmentStatus::Attached | AttachmentStatus::Detaching);
     let attached: Vec<Value> =
         all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(has).map(attached_json).collect();
     let mut metadata: Metadata = v.metadata.clone();
@@ -41,7 +41,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     let body = json!({
         "id": v.id, "status": v.status, "size": v.size, "availability_zone": all.zone(&v.placement),
         "created_at": v.created.micros(), "updated_at": v.updated.map(|t| t.micros()), "name": v.name,
-        "description": v.description, "volume_type": kind, "snapshot_id": v.snapshot, "source_volid": v.source,
+        "description": v.description, "volume_type": volume_type, "snapshot_id": v.snapshot, "source_volid": v.source,
         "metadata": metadata, "links": links(ctx, &v.project, "volumes", &v.id), "user_id": v.user,
         "bootable": if v.bootable { "true" } else { "false" }, "encrypted": v.encryption.is_some(), "replication_status": null,
         "consistencygroup_id": null, "multiattach": v.multiattach, "attachments": attached,
@@ -59,7 +59,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     add(ctx.is_from(48), "shared_targets", false.into());
     add(ctx.is_from(48), "service_uuid", v.placement.backend.as_deref().map(service_id).into());
     add(ctx.is_from(61) && admin, "cluster_name", Value::Null);
-    add(ctx.is_from(63), "volume_type_id", v.kind.as_str().into());
+    add(ctx.is_from(63), "volume_type_id", v.volume_type_id.as_str().into());
     let key = v.encryption.as_ref().map(|key| key.id.as_str());
     add(ctx.is_from(64) && key.is_some(), "encryption_key_id", key.into());
     add(ctx.is_from(65), "consumes_quota", true.into());
@@ -126,7 +126,7 @@ pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// All that is asked of a new volume.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct VolumeSpec {
     /// Its name.
     pub name: Option<String>,
     /// Words for people.
@@ -134,7 +134,7 @@ pub struct Wanted {
     /// GiB; as much as the thing has that it begins with.
     pub size: Option<u64>,
     /// Name or id of a type.
-    pub kind: Option<String>,
+    pub volume_type: Option<String>,
     /// Its availability zone, if it must be in one.
     pub zone: Option<String>,
     /// Keys and values of the user.
@@ -166,7 +166,7 @@ pub fn new(ctx: &Ctx<'_>) -> Result<Volume, Fault> {
         task: Some(Task::Create(Origin::Nothing)),
         since: now,
         why: None,
-        kind: String::new(),
+        volume_type_id: String::new(),
         placement: Placement::default(),
         snapshot: None,
         source: None,
@@ -207,12 +207,12 @@ pub fn of_image(
 }
 
 /// Makes a volume's record, within the project's limits. The volume is made by its order.
-pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, Fault> {
+pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume, Fault> {
     let mut v =
-        Volume { name: wanted.name, description: wanted.description, metadata: wanted.metadata, ..new(ctx)? };
-    let (mut kind, mut near, mut source_key) = (None, None, None);
-    let size = |least: u64| wanted.size.unwrap_or(least);
-    if let Some(id) = &wanted.snapshot {
+        Volume { name: spec.name, description: spec.description, metadata: spec.metadata, ..new(ctx)? };
+    let (mut volume_type, mut near, mut source_key) = (None, None, None);
+    let size = |least: u64| spec.size.unwrap_or(least);
+    if let Some(id) = &spec.snapshot {
         let s = find::snapshot(ctx, state, id)?;
         if s.status != CopyStatus::Available {
             return Err(Fault::bad_request(format!(
@@ -229,11 +229,11 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         // The image that has the snapshot now may be gone before the copy ends.
         move_status::check_idle(state, &of.id)?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
-        (kind, near) = (Some(s.kind.clone()), of.placement.backend.as_deref());
+        (volume_type, near) = (Some(s.volume_type_id.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
         let origin = Origin::Snapshot { snapshot: id.clone(), volume: s.volume.clone() };
         v.task = Some(Task::Create(origin));
-    } else if let Some(id) = &wanted.source {
+    } else if let Some(id) = &spec.source {
         let of = find::volume(ctx, state, id)?;
         move_status::check_idle(state, id)?;
         if !matches!(of.status, Status::Available | Status::InUse) {
@@ -244,14 +244,14 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
             return Err(too_small(v.size, "original volume size", of.size));
         }
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
-        (kind, near) = (Some(of.kind.clone()), of.placement.backend.as_deref());
+        (volume_type, near) = (Some(of.volume_type_id.clone()), of.placement.backend.as_deref());
         (v.source, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
         v.task = Some(Task::Create(Origin::Volume(id.clone())));
-    } else if let Some(id) = &wanted.image {
+    } else if let Some(id) = &spec.image {
         let origin;
-        (origin, v.size, v.image_metadata) = of_image(ctx, state, id, wanted.size)?;
+        (origin, v.size, v.image_metadata) = of_image(ctx, state, id, spec.size)?;
         v.task = Some(Task::Create(origin));
-    } else if let Some(id) = &wanted.backup {
+    } else if let Some(id) = &spec.backup {
         let of = find::backup(ctx, state, id)?;
         if of.status != CopyStatus::Available {
             return Err(Fault::bad_request(format!("Invalid backup: Backup {id} is {}.", of.status.word())));
@@ -262,21 +262,26 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         }
         v.image_metadata = of.image_metadata.clone();
         v.bootable = !v.image_metadata.is_empty();
-        kind = of.encryption.as_ref().map(|e| e.volume_type.clone());
+        volume_type = of.encryption.as_ref().map(|e| e.volume_type.clone());
         source_key = Some(of.encryption.as_ref().map(|e| e.key.clone()));
         v.task = Some(Task::Restore(id.clone()));
     } else {
-        v.size = wanted.size.ok_or_else(|| invalid("Volume size must be given"))?;
+        v.size = spec.size.ok_or_else(|| invalid("Volume size must be given"))?;
     }
-    let kind = kinds::choose(ctx, state, wanted.kind.as_deref(), kind.as_deref())?;
-    (v.kind, v.multiattach) = (kind.id.clone(), kind.is_multiattach());
-    v.encryption = encryption::key_for(ctx, &state.volume, kind, source_key)?;
+    let volume_type = volume_types::choose(ctx, state, spec.volume_type.as_deref(), volume_type.as_deref())?;
+    (v.volume_type_id, v.multiattach) = (volume_type.id.clone(), volume_type.is_multiattach());
+    v.encryption = encryption::key_for(ctx, &state.volume, volume_type, source_key)?;
     check_size(state, &v.project, v.size)?;
-    check(state, &v.project, &v.kind, &[("volumes", 1), ("gigabytes", v.size)])?;
+    check(state, &v.project, &v.volume_type_id, &[("volumes", 1), ("gigabytes", v.size)])?;
     match scheduler::choose(
-        ctx.here,
+        ctx.local,
         &state.volume,
-        &scheduler::Request { specs: &kind.specs, gib: v.size, near, zone: wanted.zone.as_deref() },
+        &scheduler::BackendRequest {
+            specs: &volume_type.specs,
+            gib: v.size,
+            near,
+            zone: spec.zone.as_deref(),
+        },
     ) {
         Ok(backend) => v.placement.backend = Some(backend.name.clone()),
         // No record can say yet that a volume has no backend.
@@ -304,11 +309,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if flag(f, "multiattach")?.unwrap_or(false) {
         return Err(invalid("multiattach is a property of the volume's type").into());
     }
-    let wanted = Wanted {
-        name: words(f, "name")?,
-        description: words(f, "description")?,
+    let spec = VolumeSpec {
+        name: display_text(f, "name")?,
+        description: display_text(f, "description")?,
         size: number(f, "size")?,
-        kind: id("volume_type")?,
+        volume_type: id("volume_type")?,
         zone: zone.map(str::to_owned),
         metadata: metadata(f, "metadata")?.unwrap_or_default(),
         image: match id("imageRef")? {
@@ -319,7 +324,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         source: id("source_volid")?,
         backup: id("backup_id")?.filter(|_| ctx.is_from(47)),
     };
-    let mut volume = add(ctx, state, wanted)?;
+    let mut volume = add(ctx, state, spec)?;
     if let Some(group) = id("group_id")? {
         find::group(ctx, state, &group)?.check_member(&volume).map_err(invalid)?;
         volume.group = Some(group);
@@ -338,8 +343,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if body.is_empty() {
         return Err(Fault::bad_request("Invalid input for field/attribute volume: it is empty").into());
     }
-    v.name = updated_words(f, "name", v.name)?;
-    v.description = updated_words(f, "description", v.description)?;
+    v.name = updated_display_text(f, "name", v.name)?;
+    v.description = updated_display_text(f, "description", v.description)?;
     if let Some(metadata) = metadata(f, "metadata")? {
         v.metadata = metadata;
     }
@@ -357,7 +362,7 @@ pub fn is_deletable(status: Status) -> bool {
 
 /// Begins to delete a volume. Volumes that were made of it stay whole. `force`: whatever its status says.
 pub fn begin_delete(
-    now: When,
+    now: Timestamp,
     state: &mut State,
     v: &Volume,
     cascade: bool,
@@ -375,10 +380,10 @@ pub fn begin_delete(
     let attached = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some();
     let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
     if attached || !(has_status || force) || snapshots && !cascade {
-        let says = "Invalid volume: Volume status must be available or error or error_restoring or \
+        let message = "Invalid volume: Volume status must be available or error or error_restoring or \
                     error_extending or error_managing and must not be migrating, attached, belong to a group, \
                     have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";
-        return Err(Fault::bad_request(says));
+        return Err(Fault::bad_request(message));
     }
     moves::abandon(state, &v.id);
     let all = &mut state.volume;

@@ -6,21 +6,21 @@
 
 use crate::{exports, move_status, moves, sharing};
 use cloud_state::feed::Changes;
-use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
-use cloud_state::volume::status::{free, is_wanted, settle};
+use cloud_state::jobs::{self, Job, JobOutcome, JobUpdate};
+use cloud_state::volume::status::{free, is_source_in_use, settle};
 use cloud_state::volume::{
-    AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Gone, Order, Origin, Placement, Saved, Snapshot,
-    SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumesBy,
+    AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Gone, Origin, Placement, Saved, Snapshot,
+    SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumeJob, VolumesBy,
 };
-use cloud_state::{State, When};
+use cloud_state::{State, Timestamp};
 use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
 
 /// An order that fails again and again for so long has failed.
-const PATIENCE: Duration = Duration::from_secs(600);
+const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 /// Behind a deletion, so long, it is made sure that nothing is left.
-const SECOND_LOOK: Duration = Duration::from_secs(600);
+const RECHECK_DELAY: Duration = Duration::from_secs(600);
 
 fn saved(all: &Tables, b: &Backup) -> Saved {
     Saved {
@@ -47,7 +47,7 @@ fn content(all: &Tables, origin: &Origin) -> Option<Content> {
     })
 }
 
-fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
+fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
     let (volume, layout) = (all.locate(&v.id, &v.placement)?, all.backend(&v.placement)?.layout);
     let (key, is_encrypted) = (v.encryption.clone(), v.encryption.is_some());
     Some(match v.task.as_ref()? {
@@ -57,7 +57,7 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
         {
             return None;
         }
-        Task::Create(origin) => Order::Create {
+        Task::Create(origin) => VolumeJob::Create {
             volume,
             size: v.size,
             content: content(all, origin)?,
@@ -67,23 +67,23 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
         },
         Task::Reimage(origin) => {
             let Content::Image(file, packing) = content(all, origin)? else { return None };
-            Order::Reimage { volume, size: v.size, file, packing, key, layout }
+            VolumeJob::Reimage { volume, size: v.size, file, packing, key, layout }
         }
-        Task::Extend(size) => Order::Extend { volume, size: *size, is_encrypted },
-        Task::Revert(snapshot) => Order::Revert { volume, is_encrypted, snapshot: snapshot.clone() },
+        Task::Extend(size) => VolumeJob::Extend { volume, size: *size, is_encrypted },
+        Task::Revert(snapshot) => VolumeJob::Revert { volume, is_encrypted, snapshot: snapshot.clone() },
         Task::Restore(backup) => {
             let from = saved(all, all.backups.get(backup)?);
-            Order::Restore { volume, size: v.size, layout, from }
+            VolumeJob::Restore { volume, size: v.size, layout, from }
         }
         Task::Manage(found_as) => {
-            Order::Manage { volume, found_as: found_as.clone(), size: v.size, shared: v.multiattach }
+            VolumeJob::Manage { volume, found_as: found_as.clone(), size: v.size, shared: v.multiattach }
         }
         // (Others are being made of it.)
-        Task::Delete if is_wanted(all, &v.id) => return None,
-        Task::Delete => Order::Delete { volume },
+        Task::Delete if is_source_in_use(all, &v.id) => return None,
+        Task::Delete => VolumeJob::Delete { volume },
     })
 }
-fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
+fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
     let (volume, snapshot) = (all.location(&s.volume)?, s.id.clone());
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
@@ -96,26 +96,26 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
         _ if is_going || !s.is_busy || move_status::is_moving(all, &s.volume) => None,
         _ if move_status::is_restoring(all, &s.volume) => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
-            Some(found_as) => Order::ManageSnapshot { volume, found_as, snapshot },
-            None => Order::Snapshot { volume, snapshot },
+            Some(found_as) => VolumeJob::ManageSnapshot { volume, found_as, snapshot },
+            None => VolumeJob::Snapshot { volume, snapshot },
         }),
         // The volume's draft may have a copy of it already.
         _ if is_refilled => None,
-        _ => (!is_wanted(all, &s.id)).then_some(Order::Unsnapshot { volume, snapshot }),
+        _ => (!is_source_in_use(all, &s.id)).then_some(VolumeJob::Unsnapshot { volume, snapshot }),
     }
 }
-fn of_backup(all: &Tables, b: &Backup) -> Option<Order> {
+fn of_backup(all: &Tables, b: &Backup) -> Option<VolumeJob> {
     match b.status {
         _ if !b.is_busy => None,
-        CopyStatus::Creating => Some(Order::Backup(all.location(&b.volume)?, saved(all, b))),
-        _ => (!is_wanted(all, &b.id)).then(|| Order::Unbackup(saved(all, b))),
+        CopyStatus::Creating => Some(VolumeJob::Backup(all.location(&b.volume)?, saved(all, b))),
+        _ => (!is_source_in_use(all, &b.id)).then(|| VolumeJob::Unbackup(saved(all, b))),
     }
 }
 
-fn of_gone(all: &Tables, g: &Gone, now: When) -> Option<Order> {
-    let order = match &g.backup {
-        None => Order::Delete { volume: all.locate(&g.volume, &g.placement)? },
-        Some((base, mark)) => Order::Unbackup(Saved {
+fn of_gone(all: &Tables, g: &Gone, now: Timestamp) -> Option<VolumeJob> {
+    let spec = match &g.backup {
+        None => VolumeJob::Delete { volume: all.locate(&g.volume, &g.placement)? },
+        Some((base, mark)) => VolumeJob::Unbackup(Saved {
             backup: g.id.clone(),
             pool: all.storage().backups.clone(),
             base: base.clone(),
@@ -127,7 +127,7 @@ fn of_gone(all: &Tables, g: &Gone, now: When) -> Option<Order> {
             meta: String::new(),
         }),
     };
-    (now.since(g.since) >= SECOND_LOOK).then_some(order)
+    (now.since(g.since) >= RECHECK_DELAY).then_some(spec)
 }
 
 /// See [`cloud_state::Service::jobs`].
@@ -136,68 +136,69 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     if !changes.is_all && changes.under("volume/").next().is_none() {
         return JobUpdate::NONE;
     }
-    let (all, now) = (&state.volume, When::from(now));
-    let job = |kind: &str, id: &str, order: Option<Order>| {
-        Some(Job { key: format!("{kind}/{id}"), order: jobs::Order::Volume(order?) })
+    let (all, now) = (&state.volume, Timestamp::from(now));
+    let job = |kind: &str, id: &str, spec: Option<VolumeJob>| {
+        Some(Job { key: format!("{kind}/{id}"), spec: jobs::JobSpec::Volume(spec?) })
     };
     let volumes =
         all.volumes.by(VolumesBy::Busy).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
     let volumes =
-        volumes.chain(sharing::orders(state).filter_map(|(id, order)| job("volume", id, Some(order))));
+        volumes.chain(sharing::desired_jobs(state).filter_map(|(id, spec)| job("volume", id, Some(spec))));
     let volumes =
-        volumes.chain(exports::orders(all).filter_map(|(id, order)| job("export", id, Some(order))));
-    let volumes = volumes.chain(all.restores.iter().filter_map(|r| job("restore", &r.id, r.order())));
+        volumes.chain(exports::desired_jobs(all).filter_map(|(id, spec)| job("export", id, Some(spec))));
+    let volumes = volumes.chain(all.restores.iter().filter_map(|r| job("restore", &r.id, r.job())));
     let snapshots =
         all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
     let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(all, g, now)));
-    let sweep = job("volumes", "sweep", Some(Order::Sweep));
+    let sweep = job("volumes", "sweep", Some(VolumeJob::Sweep));
     JobUpdate::All(
         volumes.chain(snapshots).chain(backups).chain(gone).chain(moves::jobs(all)).chain(sweep).collect(),
     )
 }
 
 /// See [`cloud_state::Service::finished`].
-pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
-    let jobs::Order::Volume(order) = &job.order else { return };
+pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
+    let jobs::JobSpec::Volume(spec) = &job.spec else { return };
     moves::finished(state, now.into(), job, outcome);
-    let (level, all, now) = (state.level(), &mut state.volume, When::from(now));
+    let (level, all, now) = (state.level(), &mut state.volume, Timestamp::from(now));
     let (kind, id) = job.key.split_once('/').unwrap_or_default();
-    if let (Order::Share { shared, .. }, Outcome::Done) = (order, outcome) {
+    if let (VolumeJob::Share { shared, .. }, JobOutcome::Done) = (spec, outcome) {
         return sharing::finished(all, id, *shared);
     }
-    let end = |since: When| match outcome {
-        Outcome::Failed { why, again } if *again && now.since(since) <= PATIENCE => End::Waits(why.clone()),
-        Outcome::Failed { why, .. } => End::Failed(why.clone()),
+    let end = |since: Timestamp| match outcome {
+        JobOutcome::Failed { why, again } if *again && now.since(since) <= JOB_TIMEOUT => {
+            End::Waits(why.clone())
+        }
+        JobOutcome::Failed { why, .. } => End::Failed(why.clone()),
         _ => End::Done,
     };
     // (A record that wants something else by now does not hear of this.)
     match kind {
         "volume" => {
             if let Some(v) =
-                all.volumes.get(id).filter(|v| of_one(level, all, v).as_ref() == Some(order)).cloned()
+                all.volumes.get(id).filter(|v| of_one(level, all, v).as_ref() == Some(spec)).cloned()
             {
                 let end = end(v.since);
                 volume_ended(all, now, v, end);
             }
         }
         "snapshot" => {
-            let s = all.snapshots.get(id).filter(|s| of_snapshot(all, s).as_ref() == Some(order));
+            let s = all.snapshots.get(id).filter(|s| of_snapshot(all, s).as_ref() == Some(spec));
             if let Some(s) = s.cloned() {
                 let end = end(s.since);
                 snapshot_ended(all, now, s, end);
             }
         }
         "backup" => {
-            if let Some(b) =
-                all.backups.get(id).filter(|b| of_backup(all, b).as_ref() == Some(order)).cloned()
+            if let Some(b) = all.backups.get(id).filter(|b| of_backup(all, b).as_ref() == Some(spec)).cloned()
             {
                 let end = end(b.since);
                 backup_ended(all, now, b, end);
             }
         }
-        "export" => exports::finished(all, id, order, outcome),
-        "gone" if *outcome == Outcome::Done => {
+        "export" => exports::finished(all, id, spec, outcome),
+        "gone" if *outcome == JobOutcome::Done => {
             all.gone.remove(id);
         }
         _ => {}
@@ -225,7 +226,7 @@ pub fn forget(all: &mut Tables, volume: &str) {
     all.drop_row::<Volume>(volume);
 }
 
-fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
+fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
     let Some(task) = v.task.clone() else { return };
     let (is_delete, is_settling) = (task == Task::Delete, v.is_settling());
     match end {
@@ -279,7 +280,7 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
 
 /// A restore has ended. Its backup is available again, unless another one reads it.
 pub(crate) fn release_backup(all: &mut Tables, backup: &str) {
-    let is_free = |b: &&Backup| b.status == CopyStatus::Restoring && !is_wanted(all, backup);
+    let is_free = |b: &&Backup| b.status == CopyStatus::Restoring && !is_source_in_use(all, backup);
     if let Some(b) = all.backups.get(backup).filter(is_free).cloned() {
         all.save(Backup { status: CopyStatus::Available, ..b });
     }
@@ -303,7 +304,7 @@ fn copy_ended(status: CopyStatus, why: &mut Option<String>, end: End) -> Option<
     }
     Some((CopyStatus::Available, false))
 }
-fn snapshot_ended(all: &mut Tables, now: When, mut s: Snapshot, end: End) {
+fn snapshot_ended(all: &mut Tables, now: Timestamp, mut s: Snapshot, end: End) {
     let before = (s.why.clone(), s.is_busy);
     let Some((status, is_busy)) = copy_ended(s.status, &mut s.why, end) else {
         return all.drop_row::<Snapshot>(&s.id);
@@ -317,7 +318,7 @@ fn snapshot_ended(all: &mut Tables, now: When, mut s: Snapshot, end: End) {
     }
     all.save(Snapshot { status, is_busy, ..s });
 }
-fn backup_ended(all: &mut Tables, now: When, mut b: Backup, end: End) {
+fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {
     let (before, was_new) = ((b.why.clone(), b.is_busy), b.status == CopyStatus::Creating);
     let Some((status, is_busy)) = copy_ended(b.status, &mut b.why, end) else {
         all.drop_row::<Backup>(&b.id);

@@ -4,14 +4,14 @@ use crate::folder::CommonFiles;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::shell::Shell;
-use crate::{backends, backup, first, secret, shared_address};
+use crate::{backends, backup, bootstrap, secret, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
 use cloud_core::volume::settings::Change;
 use http_core::{Method, Request};
 use runtime::System;
-use runtime::asok::{AdminSocket, Lent};
+use runtime::asok::{AdminSocket, CommandGuard};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -103,7 +103,7 @@ pub fn default_peer(api: SocketAddr) -> anyhow::Result<SocketAddr> {
 
 /// The role of the member with this name, as this member sees it.
 pub fn role(requests: &Requests, name: &str) -> &'static str {
-    let (machine, info) = (requests.ensemble.machine(), requests.ensemble.info());
+    let (machine, info) = (requests.raft_group.machine(), requests.raft_group.info());
     match info.leader.as_deref() {
         _ if machine.membership().members.iter().any(|m| m.name == name && m.is_leaving) => "leaving",
         _ if !machine.view().in_log.iter().any(|member| member == name) => "joining",
@@ -125,7 +125,7 @@ pub struct Admin {
 
 impl Admin {
     /// Serves operations until the result is dropped.
-    pub fn register(self, socket: &AdminSocket) -> Lent {
+    pub fn register(self, socket: &AdminSocket) -> CommandGuard {
         let this = Rc::new(self);
         socket.lend(PREFIX, "", move |mut request: Value| {
             let this = this.clone();
@@ -143,7 +143,7 @@ impl Admin {
     }
 
     async fn run(&self, operation: Operation) -> anyhow::Result<Value> {
-        let id = self.shell.requests.ensemble.machine().view().own.clone();
+        let id = self.shell.requests.raft_group.machine().view().own.clone();
         match operation {
             Operation::Status => Ok(json!(self.status())),
             Operation::Add { member, own_api, own_peer } => {
@@ -163,7 +163,7 @@ impl Admin {
                 }
                 let members = self.command(Command::ShareAddress(address)).await?;
                 // Whoever reads the clients' files next finds the new address.
-                first::follow(&self.dir, &first::url(address.unwrap_or(self.listen)))?;
+                bootstrap::follow(&self.dir, &bootstrap::url(address.unwrap_or(self.listen)))?;
                 Ok(members)
             }
             Operation::Finalize => self.command(Command::Finalize).await,
@@ -177,7 +177,7 @@ impl Admin {
             Operation::EnableHost(host) => self.command(Command::EnableHost(host)).await,
             Operation::EndDrain(name) => {
                 let is_drained = cloud_core::compute::is_back_from_drain(
-                    self.shell.requests.ensemble.machine().state(),
+                    self.shell.requests.raft_group.machine().state(),
                     &name,
                 );
                 match is_drained.with_context(|| format!("{name} is not up"))? {
@@ -211,8 +211,8 @@ impl Admin {
     }
 
     fn status(&self) -> Status {
-        let ensemble = &self.shell.requests.ensemble;
-        let (machine, info) = (ensemble.machine(), ensemble.info());
+        let raft_group = &self.shell.requests.raft_group;
+        let (machine, info) = (raft_group.machine(), raft_group.info());
         let (view, membership) = (machine.view(), machine.membership());
         let role = |m: &Member| role(&self.shell.requests, &m.name);
         let line = |m: &Member| (m.name.clone(), role(m).to_owned(), m.api, Some(m.peer));
@@ -253,14 +253,15 @@ impl Admin {
 
     /// A read is answered only from a state with every change that was acknowledged, at whichever member.
     async fn catch_up(&self) -> anyhow::Result<()> {
-        let read = self.shell.requests.ask(Request::new(Method::Get, "/identity/v3")).await;
+        let read = self.shell.requests.request(Request::new(Method::Get, "/identity/v3")).await;
         ensure!(read.status == 200, "this member reaches no majority, so its state may be outdated");
         Ok(())
     }
 
     async fn backup(&self) -> anyhow::Result<Value> {
         self.catch_up().await?;
-        let (state, files) = (self.shell.requests.ensemble.snapshot().await?, CommonFiles::read(&self.dir)?);
+        let (state, files) =
+            (self.shell.requests.raft_group.snapshot().await?, CommonFiles::read(&self.dir)?);
         let path = self.dir.join(format!("backup-{:x}.tmp", System::random_u64()));
         let abandoned = path.clone();
         let written = spawn_blocking(move || {

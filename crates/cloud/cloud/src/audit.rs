@@ -1,7 +1,7 @@
 //! [`AuditLog`]: the file that tells who changed what through this member.
 
 use anyhow::Context;
-use cloud_core::audit::Entry;
+use cloud_core::audit::AuditEntry;
 use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -19,7 +19,7 @@ pub struct AuditLog {
 /// A request under way. Its line is written when this is dropped, also if the client has left.
 pub struct Pending<'a> {
     pub log: &'a AuditLog,
-    pub entry: Entry,
+    pub entry: AuditEntry,
 }
 
 impl Drop for Pending<'_> {

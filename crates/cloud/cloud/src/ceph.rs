@@ -91,7 +91,7 @@ impl Ceph {
     }
     /// Reads the committed settings.
     pub fn storage<T>(&self, read: impl FnOnce(&Storage) -> T) -> T {
-        read(self.requests.ensemble.machine().state().storage())
+        read(self.requests.raft_group.machine().state().storage())
     }
     /// A user's login, by the committed settings.
     pub fn login(&self, account: &Account) -> Result<Login, Fail> {
@@ -127,11 +127,11 @@ impl Ceph {
         let Some(path) = &self.conf else {
             return Err(Fail::later("no Ceph cluster is configured (--ceph-conf)"));
         };
-        let said = |e: &dyn std::fmt::Display| {
+        let describe = |e: &dyn std::fmt::Display| {
             Fail::later(format!("the Ceph cluster of {} as client.{user}: {e}", path.display()))
         };
-        let conf = Conf::new(&format!("client.{user}"), "ceph").map_err(|e| said(&e))?;
-        conf.read_file(Some(&path.display().to_string())).map_err(|e| said(&e))?;
+        let conf = Conf::new(&format!("client.{user}"), "ceph").map_err(|e| describe(&e))?;
+        conf.read_file(Some(&path.display().to_string())).map_err(|e| describe(&e))?;
         Ok(conf)
     }
     /// A user's key in this member's keyrings for the cloud's own cluster.
@@ -144,16 +144,16 @@ impl Ceph {
         user: &str,
         login: &Login,
     ) -> Result<Result<Connection, rados::ConnectError>, Fail> {
-        let said = |e: &dyn std::fmt::Display| Fail::later(format!("the settings of client.{user}: {e}"));
+        let describe = |e: &dyn std::fmt::Display| Fail::later(format!("the settings of client.{user}: {e}"));
         let conf = match login.options {
             None => self.own_conf(user)?,
-            Some(_) => Conf::new(&format!("client.{user}"), "ceph").map_err(|e| said(&e))?,
+            Some(_) => Conf::new(&format!("client.{user}"), "ceph").map_err(|e| describe(&e))?,
         };
         let key = login.key.iter().map(|key| ("key", key.0.clone()));
         let timeout = login.timeout.map(|timeout| ("client_mount_timeout", timeout.as_secs().to_string()));
         let options = login.options.iter().flatten().map(|(name, value)| (name.as_str(), value.clone()));
         for (name, value) in options.chain(key).chain(timeout) {
-            conf.set(name, &value).map_err(|e| said(&e))?;
+            conf.set(name, &value).map_err(|e| describe(&e))?;
         }
         Ok(self.thread.connect(conf).await)
     }

@@ -3,7 +3,7 @@
 
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
-use crate::first::{self, random};
+use crate::bootstrap::{self, random};
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::JoinFile;
@@ -12,7 +12,7 @@ use anyhow::{Context, bail, ensure};
 use clap::{Args, Parser, Subcommand};
 use cloud_core::members::{self, Member};
 use cloud_core::{Cloud, Options};
-use ensemble::store::{self, Held};
+use raft_group::store::{self, Held};
 use replica::{Machine, Stored};
 use runtime::{System, say, write_secret};
 use serde::de::IgnoredAny;
@@ -304,7 +304,7 @@ fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
 }
 
 /// Says what becomes of the former members.
-fn say_fencing(is_fencing: bool) -> std::io::Result<()> {
+fn print_fencing(is_fencing: bool) -> std::io::Result<()> {
     say::line(if is_fencing {
         "at its start, this cloud shuts all former members out of the storage and the hosts"
     } else {
@@ -316,8 +316,9 @@ fn say_fencing(is_fencing: bool) -> std::io::Result<()> {
 fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyhow::Result<()> {
     ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let (url, rounds) = (first::url(([127, 0, 0, 1], 5000).into()), Options::default().password_hash_rounds);
-    let state = members::reset_admin(secret, keys, first::new_login(dir, &url, rounds)?);
+    let (url, rounds) =
+        (bootstrap::url(([127, 0, 0, 1], 5000).into()), Options::default().password_hash_rounds);
+    let state = members::reset_admin(secret, keys, bootstrap::new_login(dir, &url, rounds)?);
     let state = state.context("the backup has no user admin in the domain Default")?;
     state.tls_roots().map_or(Ok(()), |roots| tls::client_files::secure(&dir.join("openrc"), &roots))
 }
@@ -340,7 +341,7 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
             member.name, member.api
         ))?;
     }
-    say_fencing(is_fencing)?;
+    print_fencing(is_fencing)?;
     if let Some(address) = before.shared_address {
         say::line(&format!("to take the shared address again: loligo cloud address set {address}"))?;
     }
@@ -348,7 +349,7 @@ fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
 }
 
 fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
-    match store::look(dir, Cloud::NEWEST_LEVEL) {
+    match store::inspect(dir, Cloud::NEWEST_LEVEL) {
         Held::InUse => bail!("the member in {} runs: stop it first", dir.display()),
         Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
         Held::State => {}
@@ -388,5 +389,5 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
         let removed: Vec<String> = forced.removed.into_values().collect();
         say::line(&format!("{} must join anew, with empty folders", removed.join(" and ")))?;
     }
-    Ok(say_fencing(is_fencing)?)
+    Ok(print_fencing(is_fencing)?)
 }

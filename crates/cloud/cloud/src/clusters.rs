@@ -32,11 +32,11 @@ where
 {
     let ceph = ceph.clone();
     Box::pin(async move {
-        let ask = async {
+        let request = async {
             ceph.check_silent(&account)?;
             ceph.client(&account).await?.connection.query(async move |local| Ok(work(local).await)).await
         };
-        ask.await.map_err(|fail: Fail| Error::Failed(fail.why))?
+        request.await.map_err(|fail: Fail| Error::Failed(fail.why))?
     })
 }
 
@@ -88,7 +88,7 @@ fn server(state: &State, s: &ServerRecord) -> Server {
 
 impl Servers for Records {
     fn all(&self) -> Pending<Vec<Server>> {
-        let state = self.requests.ensemble.machine().state().clone();
+        let state = self.requests.raft_group.machine().state().clone();
         Box::pin(async move {
             let mut all = Vec::new();
             for s in state.compute.servers.iter().filter(|s| s.ended.is_none()) {
@@ -102,7 +102,7 @@ impl Servers for Records {
     }
 
     fn get(&self, id: &str) -> Option<Server> {
-        let machine = self.requests.ensemble.machine();
+        let machine = self.requests.raft_group.machine();
         let state = machine.state();
         state.compute.servers.get(id).filter(|s| s.ended.is_none()).map(|s| server(state, s))
     }

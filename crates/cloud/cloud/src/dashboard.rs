@@ -31,11 +31,11 @@ impl Api for InProcess {
         Box::pin(async move { (self.handler)(request, file).await.answer })
     }
     fn revision(&self) -> u64 {
-        self.shell().map_or(0, |shell| shell.requests.ensemble.machine().commits())
+        self.shell().map_or(0, |shell| shell.requests.raft_group.machine().commits())
     }
     fn object_store(&self) -> Option<ObjectStore> {
         let shell = self.shell()?;
-        let machine = shell.requests.ensemble.machine();
+        let machine = shell.requests.raft_group.machine();
         let catalog = &machine.state().identity;
         let service =
             catalog.services.iter().find(|service| service.enabled && service.kind == "object-store")?;
@@ -59,7 +59,7 @@ impl Backend for InProcess {
             role: role(&shell.requests, name),
             addresses,
         };
-        let machine = shell.requests.ensemble.machine();
+        let machine = shell.requests.raft_group.machine();
         let membership = machine.membership();
         let all = match &membership.members[..] {
             [] => vec![member(&machine.view().own.name, None)],

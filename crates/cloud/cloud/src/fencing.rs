@@ -46,7 +46,7 @@ impl Fencing {
     }
 
     fn epoch(&self) -> Option<u64> {
-        let info = self.requests.ensemble.info();
+        let info = self.requests.raft_group.info();
         info.leads.then_some(info.election_epoch)
     }
 
@@ -56,13 +56,15 @@ impl Fencing {
     }
 
     async fn fence(&self, account: &Account, client: &Client) -> Result<(), Fail> {
-        let ask = async |command| self.requests.command(&command).await.map_err(|f| Fail::later(f.message));
-        let response = ask(Command::RecordJobClient(self.ownership.entry(account, client))).await?;
+        let request =
+            async |command| self.requests.command(&command).await.map_err(|f| Fail::later(f.message));
+        let response = request(Command::RecordJobClient(self.ownership.entry(account, client))).await?;
         for stale in response.stale_clients.iter().filter(|stale| client.predecessor.as_ref() != Some(stale))
         {
             let stale = stale.clone();
-            let shut_out = async move |local| Ok(rbd_core::shut_out(&local, &stale, BLOCKLIST_SECONDS).await);
-            let Err(e) = client.connection.run(shut_out).await? else { continue };
+            let blocklist =
+                async move |local| Ok(rbd_core::shut_out(&local, &stale, BLOCKLIST_SECONDS).await);
+            let Err(e) = client.connection.run(blocklist).await? else { continue };
             let why = format!(
                 "{account} cannot blocklist a former leader ({e}); it needs mon 'profile rbd' for that"
             );
@@ -78,7 +80,7 @@ impl Fencing {
         };
         client.connection.run(catch_up).await?;
         if !response.stale_clients.is_empty() {
-            ask(Command::ForgetJobClients(response.stale_clients)).await?;
+            request(Command::ForgetJobClients(response.stale_clients)).await?;
         }
         Ok(())
     }

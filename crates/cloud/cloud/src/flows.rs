@@ -21,8 +21,8 @@ use tokio::time::sleep;
 /// Pieces between the socket and the cluster's client. A piece has 512 KiB at most.
 const QUEUE: usize = 2;
 /// While there is no majority, the end of an upload is told again, so often and in such steps.
-const TELL_AGAIN: u32 = 60;
-const TELL_PAUSE: Duration = Duration::from_secs(5);
+const REPORT_ATTEMPTS: u32 = 60;
+const REPORT_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Between two reports to the leader that an upload goes on.
 const REPORT: Duration = Duration::from_secs(5);
 
@@ -36,7 +36,13 @@ fn with_members(shell: &Shell, request: &Request, answer: Answer) -> Answer {
     let shared = membership.shared_address.filter(|shared| !shared.ip().is_unspecified());
     let addresses: Vec<String> = serving.map(|m| m.api).chain(shared).map(|at| at.to_string()).collect();
     let answer = answer.with(host_state::MEMBERS_HEADER, addresses.join(","));
-    match shell.requests.ensemble.machine().state().tls_roots().filter(|_| request.host.starts_with("https:"))
+    match shell
+        .requests
+        .raft_group
+        .machine()
+        .state()
+        .tls_roots()
+        .filter(|_| request.host.starts_with("https:"))
     {
         Some(roots) => answer.with(tls_core::OFFER_HEADER, roots.pins().to_string()),
         None => answer,
@@ -61,16 +67,17 @@ async fn with_incarnation(shell: &Shell, request: &Request, answer: Answer) -> A
 
 /// Answers a request that may come with a file, or want one.
 pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Reply {
-    let asked = Request { body: Default::default(), ..request.clone() };
-    let answer = with_members(&shell, &asked, shell.requests.ask(request).await);
-    let mut answer = with_incarnation(&shell, &asked, answer).await;
+    let head = Request { body: Default::default(), ..request.clone() };
+    let answer = with_members(&shell, &head, shell.requests.request(request).await);
+    let mut answer = with_incarnation(&shell, &head, answer).await;
     match (Flow::take(&mut answer), body) {
         (Some(Flow::Store { image, format, stores_mismatch, ticket, project }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
             let stored = spawn_local(async move {
                 let claim = Claim { format: &format, is_enforced: !stores_mismatch };
-                let work =
-                    shell.orders.upload(&image, store(&shell, image.clone(), claim, &ticket, project, body));
+                let work = shell
+                    .job_runner
+                    .upload(&image, store(&shell, image.clone(), claim, &ticket, project, body));
                 tokio::select! {
                     stored = work => stored,
                     never = report(&shell, &ticket) => match never {},
@@ -78,13 +85,13 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
             });
             match stored.await {
                 Ok(Ok(())) => answer.into(),
-                Ok(Err(fault)) => refuse(&fault, &asked),
-                Err(_) => refuse(&Fault::new(500, "The file was not stored."), &asked),
+                Ok(Err(fault)) => refuse(&fault, &head),
+                Err(_) => refuse(&Fault::new(500, "The file was not stored."), &head),
             }
         }
         (Some(Flow::Send { image, range, project }), _) => match shell.downloads.admit(project) {
             Ok(transfer) => Reply { answer, file: Some(send(shell, image, range, transfer)) },
-            Err(fault) => refuse(&fault, &asked),
+            Err(fault) => refuse(&fault, &head),
         },
         (_, Some(body)) => {
             body.refuse().await;
@@ -119,14 +126,14 @@ fn verdict(attempt: u32, status: u16) -> Option<Verdict> {
 }
 
 /// Tells the machine how an upload ended.
-async fn tell(shell: &Shell, ticket: &str, end: &Result<Content, String>) -> Verdict {
-    for attempt in 0..TELL_AGAIN {
+async fn report_end(shell: &Shell, ticket: &str, end: &Result<Content, String>) -> Verdict {
+    for attempt in 0..REPORT_ATTEMPTS {
         let mut request = Flow::ended(ticket, end);
-        System::random(&mut request.dice);
-        if let Some(verdict) = verdict(attempt, shell.requests.ask(request).await.status) {
+        System::random(&mut request.random);
+        if let Some(verdict) = verdict(attempt, shell.requests.request(request).await.status) {
             return verdict;
         }
-        sleep(TELL_PAUSE).await;
+        sleep(REPORT_RETRY_DELAY).await;
     }
     Verdict::Unknown
 }
@@ -187,7 +194,7 @@ async fn store(
     let passed = pass(&mut body, claim, &Stop::default(), to).await;
     let filled = is_filled.await;
     if let (Ok(Some(finding)), Ok(Ok(content))) = (&passed, &filled) {
-        let verdict = tell(shell, ticket, &Ok(finding.applied_to(content.clone()))).await;
+        let verdict = report_end(shell, ticket, &Ok(finding.applied_to(content.clone()))).await;
         let _ = stays.send(verdict != Verdict::Void);
         // (For a file that counts, only the closing of its image is left.)
         if verdict != Verdict::Taken {
@@ -211,7 +218,7 @@ async fn store(
 /// Ends an upload without a file. The image waits for another one.
 async fn give_up(shell: &Shell, ticket: &str, body: Body, fault: Fault) -> Fault {
     // The reason may quote the file, so it is cut short.
-    tell(shell, ticket, &Err(fault.message.chars().take(1000).collect())).await;
+    report_end(shell, ticket, &Err(fault.message.chars().take(1000).collect())).await;
     body.refuse().await;
     fault
 }

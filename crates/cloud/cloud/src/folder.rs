@@ -5,8 +5,8 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use cloud_core::Cloud;
 use cloud_core::members::ownership::Superseded;
 use cloud_core::members::{Member, MemberId, Secrets};
-use ensemble::store;
 use quorum::NodeId;
+use raft_group::store;
 use replica::{Machine, Stored};
 use runtime::{System, write_secret};
 use serde::de::DeserializeOwned;
@@ -76,7 +76,7 @@ pub fn parse_json<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
 
 /// True if the folder has a store, be it in use or unreadable.
 pub fn has_store(dir: &Path) -> bool {
-    store::look(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing
+    store::inspect(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing
 }
 
 /// An identity for a new store.

@@ -9,7 +9,7 @@ use crate::{backup, flows, large_bodies};
 use backup_core::Key;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cloud_core::audit::Entry;
+use cloud_core::audit::AuditEntry;
 use cloud_core::{members, metrics};
 use http::{Body, Limits, Reply};
 use http_core::{Answer, Method, Request};
@@ -49,13 +49,13 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
     if request.path == RECORDS_PATH && request.method == Method::Get {
         return records(&shell, request).await.into();
     }
-    let ensemble = &shell.requests.ensemble;
-    let entry = Entry::begin(System::now(), &request, ensemble.machine().state());
+    let raft_group = &shell.requests.raft_group;
+    let entry = AuditEntry::begin(System::now(), &request, raft_group.machine().state());
     let mut pending = entry.map(|entry| Pending { log: &log, entry });
     let is_of_tls = request.path.starts_with("/compute/tls");
     let reply = flows::serve(shell.clone(), request, file).await;
     if let Some(pending) = &mut pending {
-        pending.entry.answered(System::now(), &reply.answer, ensemble.machine().state());
+        pending.entry.answered(System::now(), &reply.answer, raft_group.machine().state());
     }
     if is_of_tls {
         shell.refresh_tls();
@@ -66,12 +66,12 @@ async fn respond(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Op
 /// A backup of the records. It has the cloud's secret, so it is sealed with a key that comes from that.
 async fn records(shell: &Shell, request: Request) -> Answer {
     // The rule is checked on a state with every acknowledged change.
-    let admission = shell.requests.ask(request).await;
+    let admission = shell.requests.request(request).await;
     if admission.status != 204 {
         return admission;
     }
     let sealed = async {
-        let (state, files) = (shell.requests.ensemble.snapshot().await?, CommonFiles::read(&shell.dir)?);
+        let (state, files) = (shell.requests.raft_group.snapshot().await?, CommonFiles::read(&shell.dir)?);
         tokio::task::spawn_blocking(move || {
             let (mut bytes, mut nonce) = (Vec::new(), [0; 16]);
             backup::write(&mut bytes, &files, |sink| state.for_each(sink))?;
@@ -97,7 +97,7 @@ fn login(request: &Request) -> Option<Request> {
     let (id, secret) = str::from_utf8(&pair).ok()?.split_once(':')?;
     let identity = json!({"methods": ["application_credential"], "application_credential": {"id": id, "secret": secret}});
     let mut login = Request::new(Method::Post, "/identity/v3/auth/tokens?nocatalog");
-    System::random(&mut login.dice);
+    System::random(&mut login.random);
     login.headers.push(("content-type".into(), "application/json".into()));
     login.body = json!({"auth": {"identity": identity}}).to_string().into();
     Some(Request { id: request.id.clone(), host: request.host.clone(), ..login })
@@ -105,13 +105,13 @@ fn login(request: &Request) -> Option<Request> {
 
 async fn scrape(shell: &Shell, mut request: Request) -> Answer {
     if let Some(login) = login(&request) {
-        let answer = shell.requests.ask(login).await;
+        let answer = shell.requests.request(login).await;
         let Some(token) = answer.header("x-subject-token") else { return answer };
         request.headers = vec![("x-auth-token".into(), token.to_owned())];
     }
-    let mut answer = shell.requests.ask(request).await;
+    let mut answer = shell.requests.request(request).await;
     if answer.status == 200 {
-        let (snapshot, mut page) = (shell.requests.ensemble.machine().metrics(), String::new());
+        let (snapshot, mut page) = (shell.requests.raft_group.machine().metrics(), String::new());
         for (n, line) in metrics::page(&snapshot).enumerate() {
             page += &line;
             if n % LINES_AT_ONCE == 0 {

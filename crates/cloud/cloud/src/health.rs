@@ -57,12 +57,12 @@ impl Monitors {
     }
 
     /// Asks a cluster for them.
-    pub async fn ask(local: &Local) -> Result<Monitors, Fail> {
-        Ok(Monitors::of(&ask(local, json!({"prefix": "mon dump", "format": "json"})).await?))
+    pub async fn fetch(local: &Local) -> Result<Monitors, Fail> {
+        Ok(Monitors::of(&mon_command(local, json!({"prefix": "mon dump", "format": "json"})).await?))
     }
 }
 
-async fn ask(local: &Local, command: Value) -> Result<Value, Fail> {
+async fn mon_command(local: &Local, command: Value) -> Result<Value, Fail> {
     let answer = monitors::command(local, &command.to_string(), Bytes::new()).await;
     let value = serde_json::from_slice(&answer.output).ok().filter(|_| answer.code == 0);
     value.ok_or_else(|| Fail::later(format!("ceph {}: {} ({})", command["prefix"], answer.text, answer.code)))
@@ -104,16 +104,16 @@ async fn pool_of_data(local: &Local, pool: &str) -> Result<String, Fail> {
     Ok(data.and_then(|data| local.map().pool_name(data.id).map(str::to_owned)).unwrap_or(pool.to_owned()))
 }
 
-async fn look(
+async fn probe(
     ceph: &Ceph,
     account: &Account,
     backends: Backends,
 ) -> Result<(String, Monitors, Vec<Health>), Fail> {
     let client = ceph.client(account).await?;
     let query = async move |local: Local| {
-        let monitors = Monitors::ask(&local).await?;
+        let monitors = Monitors::fetch(&local).await?;
         // Where the user may not see it, only the room is unknown.
-        let df = ask(&local, json!({"prefix": "df", "detail": "detail", "format": "json"}))
+        let df = mon_command(&local, json!({"prefix": "df", "detail": "detail", "format": "json"}))
             .await
             .unwrap_or_default();
         let mut health = Vec::new();
@@ -130,7 +130,7 @@ async fn look(
 /// Hosts and members learn that a cluster's monitors have moved.
 async fn follow_monitors(ceph: &Ceph, requests: &Requests, fsid: String, monitors: Monitors) {
     let is_new = ceph.storage(|s| s.clusters.get(&fsid).is_some_and(|c| c.monitors != monitors.for_qemu));
-    if is_new && !monitors.for_qemu.is_empty() && requests.ensemble.info().leads {
+    if is_new && !monitors.for_qemu.is_empty() && requests.raft_group.info().leads {
         let change = Change::Monitors { fsid, mon_host: monitors.mon_host, monitors: monitors.for_qemu };
         if let Err(fault) = requests.command(&Command::Storage(change)).await {
             tracing::warn!("a cluster's new monitors were not recorded: {}", fault.message);
@@ -144,7 +144,7 @@ async fn watch_user(ceph: Rc<Ceph>, requests: Rc<Requests>, account: Account, ba
         let wait = limit.unwrap_or(TIMEOUT);
         let late =
             |_| Err(Fail::later(format!("the Ceph cluster does not answer within {} s", wait.as_secs())));
-        let found = timeout(wait, look(&ceph, &account, backends.clone())).await.unwrap_or_else(late);
+        let found = timeout(wait, probe(&ceph, &account, backends.clone())).await.unwrap_or_else(late);
         // Work for the cloud's own cluster waits for it, and goes on the moment it is back.
         let fails_fast = account.cluster.is_some() || limit.is_some();
         ceph.set_silent(&account, found.as_ref().err().filter(|_| fails_fast).cloned());
@@ -159,11 +159,12 @@ async fn watch_user(ceph: Rc<Ceph>, requests: Rc<Requests>, account: Account, ba
             }
             Err(fail) => Err(fail),
         };
-        let has_room = |health: &Health| health.capacity().is_some_and(|room| room.total_bytes > 0);
-        let is_known = health.as_ref().is_ok_and(|all| all.iter().all(has_room));
+        let has_capacity =
+            |health: &Health| health.capacity().is_some_and(|capacity| capacity.total_bytes > 0);
+        let is_known = health.as_ref().is_ok_and(|all| all.iter().all(has_capacity));
         let health = health.unwrap_or_else(|fail| vec![Health::Down(fail.why); backends.len()]);
         for (name, health) in backends.keys().zip(health) {
-            let before = requests.ensemble.machine().here().backends.get(name).cloned();
+            let before = requests.raft_group.machine().local().backends.get(name).cloned();
             match (before, &health) {
                 (Some(Health::Up(_)), Health::Down(why)) => tracing::warn!("backend {name} is down: {why}"),
                 (Some(Health::Down(_)), Health::Up(_)) => tracing::info!("backend {name} is up"),
@@ -222,12 +223,15 @@ mod tests {
 
     #[test]
     fn a_quota_bounds_the_room() {
-        let room = |quota: u64| {
+        let capacity_with = |quota: u64| {
             let stats = json!({"max_avail": 70, "stored": 30, "quota_bytes": quota});
             capacity(&json!({"pools": [{"name": "p", "stats": stats}]}), "p")
                 .map(|c| (c.total_bytes, c.free_bytes))
         };
-        assert_eq!([room(0), room(40), room(10)], [Some((100, 70)), Some((40, 10)), Some((30, 0))]);
+        assert_eq!(
+            [capacity_with(0), capacity_with(40), capacity_with(10)],
+            [Some((100, 70)), Some((40, 10)), Some((30, 0))]
+        );
         assert_eq!(capacity(&Value::Null, "p"), None);
     }
 }

@@ -31,7 +31,7 @@ async fn check_token(shell: &Shell, request: &Request) -> Result<(), Answer> {
         headers: request.headers.iter().filter(|(name, _)| name == "x-auth-token").cloned().collect(),
         ..request.clone()
     };
-    let answer = shell.requests.ask(check).await;
+    let answer = shell.requests.request(check).await;
     if answer.status == 200 { Ok(()) } else { Err(answer) }
 }
 

@@ -16,6 +16,7 @@ mod audit;
 mod backend_cli;
 mod backends;
 mod backup;
+mod bootstrap;
 mod ceph;
 mod certificates;
 mod cli;
@@ -24,7 +25,6 @@ mod dashboard;
 mod disks;
 mod downloads;
 mod fencing;
-mod first;
 mod flows;
 mod folder;
 mod front;
@@ -32,11 +32,11 @@ mod health;
 mod host_settings;
 mod hosts;
 mod inspection;
+mod job_runner;
 pub mod join_file;
 pub mod keystone_hashes;
 mod large_bodies;
 mod openid;
-mod orders;
 mod ownership;
 mod passwords;
 mod peers;
@@ -85,7 +85,7 @@ commands, each with --dir DIR (or the folder of `loligo up`) and its own --help:
 
 /// The cloud's own flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Own {
+struct CloudFlags {
     dir: PathBuf,
     listen: Option<SocketAddr>,
     ceph_conf: Option<PathBuf>,
@@ -93,7 +93,7 @@ struct Own {
 }
 
 /// Takes the cloud's own flags out of all.
-fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
+fn split(args: Vec<String>) -> anyhow::Result<(CloudFlags, Vec<String>)> {
     let (mut dir, mut listen, mut rest) = (None, None, Vec::new());
     let (mut ceph_conf, mut tls) = (None, false);
     let mut args = args.into_iter();
@@ -116,7 +116,7 @@ fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
     let parse =
         |text: String| text.parse().with_context(|| format!("--listen {text}: not an address with a port"));
     let listen = listen.map(parse).transpose()?;
-    Ok((Own { dir, listen, ceph_conf, tls }, rest))
+    Ok((CloudFlags { dir, listen, ceph_conf, tls }, rest))
 }
 
 /// Runs `loligo cloud` with the arguments behind its name.

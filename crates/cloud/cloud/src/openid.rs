@@ -50,7 +50,7 @@ async fn request(
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
     let (method, path) =
         (if form.is_empty() { "GET" } else { "POST" }, &parsed[Position::BeforePath..Position::AfterQuery]);
-    let answer = client.ask(method, path, &headers, body.into()).await.with_context(|| url.to_owned())?;
+    let answer = client.request(method, path, &headers, body.into()).await.with_context(|| url.to_owned())?;
     match answer.status {
         200 => {
             Ok(Some(serde_json::from_slice(&answer.body).with_context(|| format!("{url} answers no JSON"))?))
@@ -71,7 +71,7 @@ fn claims(jwt: &Value) -> Option<Value> {
 }
 
 /// Nothing if the server refuses.
-pub async fn ask(provider: &Provider, question: Question) -> anyhow::Result<Option<Value>> {
+pub async fn query(provider: &Provider, question: Question) -> anyhow::Result<Option<Value>> {
     let url = format!("{}/.well-known/openid-configuration", provider.issuer.trim_end_matches('/'));
     let metadata = request(provider, &url, None, &[]).await?.with_context(|| format!("{url} is refused"))?;
     ensure!(metadata["issuer"] == provider.issuer, "it calls itself {}", metadata["issuer"]);

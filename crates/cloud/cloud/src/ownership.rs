@@ -68,7 +68,7 @@ impl Ownership {
 
     /// This cloud's incarnation, with all that it is known to have superseded.
     pub fn incarnation(&self) -> Option<Incarnation> {
-        let committed = || self.requests.ensemble.machine().state().members.incarnation().cloned();
+        let committed = || self.requests.raft_group.machine().state().members.incarnation().cloned();
         self.confirmed.borrow().clone().or_else(committed)
     }
 
@@ -154,7 +154,7 @@ impl Ownership {
 
     /// How records name a client of this member.
     pub fn entry(&self, account: &Account, client: &Client) -> JobClient {
-        let member = self.requests.ensemble.machine().view().own.name.clone();
+        let member = self.requests.raft_group.machine().view().own.name.clone();
         let cluster = account.cluster.clone();
         JobClient { member, cluster, user: account.entity(), address: client.address.clone() }
     }

@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cloud_core::{Done, Password, Work};
+use cloud_core::{Password, Work, WorkResult};
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
@@ -34,18 +34,18 @@ fn is_right(password: &Password, hash: &str) -> bool {
     }
 }
 
-fn work(work: &Work) -> Done {
+fn work(work: &Work) -> WorkResult {
     match work {
         Work::Hash { password, rounds, salt } => match hash(password.as_bytes(), *rounds, *salt) {
-            Ok(hash) => Done::Hash(hash),
+            Ok(hash) => WorkResult::Hash(hash),
             // (The number of rounds is checked at the start. No password has an empty hash.)
             Err(e) => {
                 tracing::error!("a password cannot be hashed: {e:#}");
-                Done::Hash(String::new())
+                WorkResult::Hash(String::new())
             }
         },
-        Work::Check { password, hash, .. } => Done::Check(is_right(password, hash)),
-        Work::Tls(work) => Done::Tls(tls::run(work)),
+        Work::Check { password, hash, .. } => WorkResult::Check(is_right(password, hash)),
+        Work::Tls(work) => WorkResult::Tls(tls::run(work)),
         Work::Inventory { .. } | Work::Directory(_) | Work::OpenId(..) => {
             unreachable!("the shell gives it to a client")
         }
@@ -54,14 +54,14 @@ fn work(work: &Work) -> Done {
 
 /// The threads; they end with it.
 pub struct Workers {
-    orders: mpsc::Sender<(u64, Work)>,
+    sender: mpsc::Sender<(u64, Work)>,
 }
 
 impl Workers {
     /// Starts them, for half of the processors. Results come out of `done` with their numbers.
-    pub fn start(done: &async_mpsc::UnboundedSender<(u64, Done)>) -> anyhow::Result<Workers> {
+    pub fn start(done: &async_mpsc::UnboundedSender<(u64, WorkResult)>) -> anyhow::Result<Workers> {
         let count = std::thread::available_parallelism().map_or(1, |n| n.get().div_ceil(2));
-        let (orders, queue) = mpsc::channel::<(u64, Work)>();
+        let (sender, queue) = mpsc::channel::<(u64, Work)>();
         let queue = Arc::new(Mutex::new(queue));
         for n in 0..count {
             let (queue, done) = (queue.clone(), done.clone());
@@ -69,19 +69,19 @@ impl Workers {
                 loop {
                     // (One thread waits for the next order, the others for their turn to do so.)
                     let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                    let Ok((number, order)) = next else { return };
-                    if done.send((number, work(&order))).is_err() {
+                    let Ok((number, job)) = next else { return };
+                    if done.send((number, work(&job))).is_err() {
                         return;
                     }
                 }
             };
             std::thread::Builder::new().name(format!("password-{n}")).spawn(thread)?;
         }
-        Ok(Workers { orders })
+        Ok(Workers { sender })
     }
     /// Some work. The machine bounds how much of it there is.
-    pub fn order(&self, number: u64, work: Work) {
-        let _ = self.orders.send((number, work));
+    pub fn submit(&self, number: u64, work: Work) {
+        let _ = self.sender.send((number, work));
     }
 }
 
@@ -110,7 +110,7 @@ mod tests {
         let (tx, mut rx) = async_mpsc::unbounded_channel();
         let workers = Workers::start(&tx).unwrap();
         for n in 0..4 {
-            workers.order(n, Work::Hash { password: Password::new("p"), rounds: 4, salt: [n as u8; 16] });
+            workers.submit(n, Work::Hash { password: Password::new("p"), rounds: 4, salt: [n as u8; 16] });
         }
         let mut numbers: Vec<u64> = (0..4).map(|_| rx.blocking_recv().unwrap().0).collect();
         numbers.sort_unstable();

@@ -8,8 +8,8 @@ use anyhow::Context;
 use cephx::{CryptoKey, KeyType};
 use cloud_core::Cloud;
 use cloud_core::members::{self, Member, Secrets};
-use ensemble::{Ensemble, MemberKey, MembersOnly};
 use net::{Messenger, MessengerConfig, Policy};
+use raft_group::{MemberKey, MembersOnly, RaftGroup};
 use runtime::System;
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Utime};
 /// The messenger, and whom it dials.
 pub struct Peers {
     dir: PathBuf,
-    ensemble: Rc<Ensemble<Cloud>>,
+    raft_group: Rc<RaftGroup<Cloud>>,
     messenger: Messenger,
     key: MemberKey,
     bound: Cell<Option<SocketAddr>>,
@@ -41,16 +41,16 @@ impl Peers {
         dir: PathBuf,
         file: MemberFile,
         secrets: &Secrets,
-        ensemble: Rc<Ensemble<Cloud>>,
+        raft_group: Rc<RaftGroup<Cloud>>,
     ) -> anyhow::Result<Peers> {
         let key = MemberKey::new(key_of(secrets.current())?, Rc::new(System));
-        let dispatcher = MembersOnly { ensemble: ensemble.clone(), key: key.clone() };
+        let dispatcher = MembersOnly { raft_group: raft_group.clone(), key: key.clone() };
         let messenger = Messenger::new(MessengerConfig::new(EntityName::mon(0), 0), Rc::new(dispatcher));
         messenger.set_policy(EntityType::MON, Policy::stateless_registered_server());
-        ensemble.set_messenger(messenger.clone());
+        raft_group.set_messenger(messenger.clone());
         let members = file.members.clone();
         let peers =
-            Peers { dir, ensemble, messenger, key, bound: Cell::new(None), known: RefCell::new(file) };
+            Peers { dir, raft_group, messenger, key, bound: Cell::new(None), known: RefCell::new(file) };
         peers.use_secrets(secrets)?;
         peers.follow(&members)?;
         Ok(peers)
@@ -67,7 +67,7 @@ impl Peers {
     pub fn listen(&self, at: SocketAddr) -> anyhow::Result<()> {
         if self.bound.get() != Some(at) {
             let bound = self.messenger.bind(&addrs(at).0);
-            self.ensemble.set_addrs(bound.with_context(|| format!("cannot listen for members at {at}"))?);
+            self.raft_group.set_addrs(bound.with_context(|| format!("cannot listen for members at {at}"))?);
             self.bound.set(Some(at));
         }
         Ok(())
@@ -81,7 +81,7 @@ impl Peers {
         self.listen(own.peer)?;
         let names = before.members.iter().map(|m| m.name.clone());
         let gone: Vec<String> = names.filter(|name| members.iter().all(|m| m.name != *name)).collect();
-        self.ensemble
+        self.raft_group
             .change_members(members.iter().map(|m| (m.name.clone(), addrs(m.peer))).collect(), &gone);
         if file != before {
             file.save(&self.dir)?;

@@ -2,8 +2,8 @@
 
 use cloud_core::members::{Command, Response};
 use cloud_core::{Cloud, CloudEvent};
-use ensemble::Ensemble;
 use http_core::{Answer, Fault, Form, Request};
+use raft_group::RaftGroup;
 use replica::Event;
 use runtime::System;
 use std::cell::{Cell, RefCell};
@@ -19,7 +19,7 @@ const BACKLOG: Duration = Duration::from_secs(2);
 
 /// The requests that wait for the machine.
 pub struct Requests {
-    pub ensemble: Rc<Ensemble<Cloud>>,
+    pub raft_group: Rc<RaftGroup<Cloud>>,
     waiting: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     last: Cell<u64>,
     /// This member has had no leader for longer than an election takes.
@@ -44,9 +44,9 @@ pub fn unavailable(why: &str) -> Answer {
 }
 
 impl Requests {
-    pub fn new(ensemble: Rc<Ensemble<Cloud>>) -> Requests {
+    pub fn new(raft_group: Rc<RaftGroup<Cloud>>) -> Requests {
         let (waiting, last, is_cut_off, woken) = Default::default();
-        Requests { ensemble, waiting, last, is_cut_off, last_run: Cell::new(Instant::now()), woken }
+        Requests { raft_group, waiting, last, is_cut_off, last_run: Cell::new(Instant::now()), woken }
     }
     /// Notes that this member runs.
     pub fn note_run(&self) {
@@ -60,13 +60,13 @@ impl Requests {
     fn may_be_stale(&self) -> bool {
         self.note_run();
         self.woken.get().is_some_and(|at| at.elapsed() < BACKLOG)
-            && self.ensemble.machine().view().in_log.len() > 1
+            && self.raft_group.machine().view().in_log.len() > 1
     }
     pub fn event(&self, event: CloudEvent) {
-        self.ensemble.event(Event::Own(event));
+        self.raft_group.event(Event::Own(event));
     }
     /// Asks the machine.
-    pub async fn ask(&self, request: Request) -> Answer {
+    pub async fn request(&self, request: Request) -> Answer {
         let no_majority =
             || unavailable("This member of the cloud reaches no majority. Ask another, or later.");
         if self.is_cut_off.get() {
@@ -87,7 +87,7 @@ impl Requests {
     pub async fn command(&self, command: &Command) -> Result<Response, Fault> {
         let mut random = [0; 32];
         System::random(&mut random);
-        Response::of(&self.ask(command.request(random)).await)
+        Response::of(&self.request(command.request(random)).await)
     }
     /// The machine has answered.
     pub fn answer(&self, number: u64, answer: Answer) {

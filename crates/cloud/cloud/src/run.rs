@@ -6,22 +6,22 @@ use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::fencing::Fencing;
 use crate::folder::{self, MemberFile};
-use crate::orders::Orders;
+use crate::job_runner::JobRunner;
 use crate::ownership::Ownership;
 use crate::passwords::Workers;
 use crate::peers::Peers;
 use crate::requests::{Requests, unavailable};
 use crate::shell::Shell;
-use crate::{Own, backends, dashboard, first, front, health, large_bodies, shared_address};
+use crate::{CloudFlags, backends, bootstrap, dashboard, front, health, large_bodies, shared_address};
 use anyhow::{Context, ensure};
 use cloud_core::image::takes_bytes;
 use cloud_core::members::MemberId;
 use cloud_core::{Cloud, CloudEvent};
-use ensemble::{Ensemble, quorum_config, store};
 use http::{Handler, Limits, Server};
+use raft_group::{RaftGroup, quorum_config, store};
 use replica::{Machine, MemberConfig};
-use runtime::common::Way;
-use runtime::daemon::Ask;
+use runtime::common::ConfigObserver;
+use runtime::daemon::DaemonSignal;
 use runtime::{Daemon, PerfCounters, System};
 use std::cell::{OnceCell, RefCell};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -47,14 +47,14 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves until it is told to stop. An error is a failed start or a failed store.
-pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
+pub async fn serve(own: CloudFlags, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
     store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
     folder::check_not_superseded(&own.dir)?;
     let rejoin = "add it anew, with an empty folder (docs/cloud/high-availability.md)";
     let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
     ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
-    let (options, storage) = first::options(&own.dir)?;
-    let secret = first::secret(&own.dir)?;
+    let (options, storage) = bootstrap::options(&own.dir)?;
+    let secret = bootstrap::secret(&own.dir)?;
     // The port comes first: the clients' files name it.
     let shell: Rc<OnceCell<Weak<Shell>>> = Rc::default();
     let log_file = daemon.process.config.borrow().str("log_file").to_owned();
@@ -80,8 +80,8 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let serve = |listener| Server::serve(listener, "identity", limits, is_file, handler.clone(), &tls);
     let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
     let server = serve(TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?)?;
-    let (at, url) = (server.addr(), first::url(server.addr()));
-    first::begin(&own.dir, &secret, &options, &url, own.tls)?;
+    let (at, url) = (server.addr(), bootstrap::url(server.addr()));
+    bootstrap::begin(&own.dir, &secret, &options, &url, own.tls)?;
 
     let db = store::open(&own.dir, &member.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
     let opened = store::read_all(&db)?;
@@ -96,34 +96,35 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
         name: member.name.clone(),
         cluster: Fsid::default(),
         addrs: AddrVec::default(),
-        may_found: opened.may_seed,
+        may_found: opened.may_bootstrap,
         quorum: quorum_config(System::random_u64()),
     };
-    let ensemble = Rc::new(Ensemble::new(config, machine, db, &opened.loaded)?);
+    let raft_group = Rc::new(RaftGroup::new(config, machine, db, &opened.loaded)?);
     let (done, mut results) = mpsc::unbounded_channel();
     let (finished, mut outcomes) = mpsc::unbounded_channel();
-    let requests = Rc::new(Requests::new(ensemble.clone()));
+    let requests = Rc::new(Requests::new(raft_group.clone()));
     let ceph_conf = own.ceph_conf.or_else(|| storage.own_ceph_conf());
     let ceph = Rc::new(Ceph::new(own.dir.clone(), ceph_conf, requests.clone())?);
     let ownership = Rc::new(Ownership::new(ceph.clone(), requests.clone(), secret.first()));
-    let orders = Orders::new(Fencing::new(ownership.clone(), requests.clone()), requests.clone(), finished);
+    let job_runner =
+        JobRunner::new(Fencing::new(ownership.clone(), requests.clone()), requests.clone(), finished);
     let certificates = Certificates::new(tls.clone(), own.dir.clone(), at.ip());
     let this = Rc::new(Shell::new(
         own.dir.clone(),
         requests.clone(),
         Workers::start(&done)?,
-        orders,
+        job_runner,
         ownership.clone(),
         certificates,
         audit.clone(),
     ));
     let host: Weak<Shell> = Rc::downgrade(&this);
-    ensemble.set_host(host.clone());
-    let peers = Rc::new(Peers::start(own.dir.clone(), member, &secret, ensemble.clone())?);
+    raft_group.set_host(host.clone());
+    let peers = Rc::new(Peers::start(own.dir.clone(), member, &secret, raft_group.clone())?);
     let mut membership = this.membership.subscribe();
     follow(&own.dir, at, &peers, &this)?;
-    ensemble.start();
-    let mut quorum = std::pin::pin!(ensemble.run());
+    raft_group.start();
+    let mut quorum = std::pin::pin!(raft_group.run());
     let mut health = std::pin::pin!(health::watch(ceph.clone(), requests.clone()));
     let mut superseded =
         std::pin::pin!(async { folder::mark_superseded(&own.dir, &ownership.watch().await) });
@@ -142,7 +143,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let _ = shell.set(host);
 
     let process = daemon.process.clone();
-    process.register_common(Rc::new(PerfCounters::new), Way::of_table());
+    process.register_common(Rc::new(PerfCounters::new), ConfigObserver::of_table());
     let admin = Admin { dir: own.dir.clone(), listen: at, shell: this.clone(), peers: peers.clone() };
     let _operations = admin.register(&process.admin);
     let mut open = daemon.open()?;
@@ -184,9 +185,9 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             }
             Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
             Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
-            ask = open.signals.next() => match ask {
-                Ask::Stop => is_stopping = true,
-                Ask::Reopen => {
+            signal = open.signals.next() => match signal {
+                DaemonSignal::Stop => is_stopping = true,
+                DaemonSignal::Reopen => {
                     process.log.reopen();
                     audit.reopen();
                 }
@@ -195,7 +196,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     };
     drop((drained, shared));
     drop(server);
-    ensemble.close();
+    raft_group.close();
     tracing::info!("the cloud stops");
     result
 }
@@ -223,5 +224,5 @@ fn follow(dir: &Path, listen: SocketAddr, peers: &Peers, shell: &Shell) -> anyho
     let membership = shell.membership.borrow().clone();
     shell.refresh_tls();
     peers.follow(&membership.members)?;
-    first::follow(dir, &first::url(membership.shared_address.unwrap_or(listen)))
+    bootstrap::follow(dir, &bootstrap::url(membership.shared_address.unwrap_or(listen)))
 }

@@ -14,8 +14,8 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Brings the file and the sessions up to the machine's secrets, and only then tells the leader.
 async fn store(shell: &Shell, peers: &Peers, stored: &mut Secrets) -> anyhow::Result<()> {
     let (secrets, name) = {
-        let machine = shell.requests.ensemble.machine();
-        (machine.here().secrets.clone(), machine.view().own.name.clone())
+        let machine = shell.requests.raft_group.machine();
+        (machine.local().secrets.clone(), machine.view().own.name.clone())
     };
     if secrets != *stored {
         write_secret(&shell.dir.join(SECRET), &secrets.text())?;
@@ -47,7 +47,7 @@ pub async fn follow(shell: &Shell, peers: &Peers, mut stored: Secrets) -> Infall
 
 /// What the last replacement still waits for, as this member sees it.
 pub fn pending(shell: &Shell) -> Option<String> {
-    let machine = shell.requests.ensemble.machine();
+    let machine = shell.requests.raft_group.machine();
     let last = machine.membership().replacement.as_ref()?;
     let late = Vec::from_iter(machine.view().in_log.iter().filter(|n| !last.ready.contains(*n)).cloned());
     match late.is_empty() {

@@ -106,14 +106,14 @@ pub async fn hold(
     own: SocketAddr,
     serve: impl Fn(TcpListener) -> std::io::Result<Rc<Server>>,
 ) {
-    let (ensemble, mut membership) = (&shell.requests.ensemble, shell.membership.subscribe());
+    let (raft_group, mut membership) = (&shell.requests.raft_group, shell.membership.subscribe());
     loop {
         let shared = membership.wait_for(|m| m.shared_address.is_some()).await.map(|m| m.shared_address);
         let Ok(Some(address)) = shared else { return };
         let mut holder =
             Holder { address, server: None, ip: None, renew_at: Instant::now(), failure: String::new() };
-        while ensemble.info().leads && membership.borrow().shared_address == Some(address) {
-            if !ensemble.holds_lease() {
+        while raft_group.info().leads && membership.borrow().shared_address == Some(address) {
+            if !raft_group.holds_lease() {
                 (holder.ip, holder.renew_at) = (None, Instant::now());
             } else if Instant::now() >= holder.renew_at {
                 holder.renew_at = Instant::now() + RENEW;

@@ -4,15 +4,15 @@ use crate::audit::AuditLog;
 use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::clusters::Clusters;
-use crate::orders::Orders;
+use crate::job_runner::JobRunner;
 use crate::ownership::Ownership;
 use crate::passwords::Workers;
 use crate::requests::Requests;
 use crate::transfers::Transfers;
 use cloud_core::members::Membership;
-use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Work};
-use ensemble::Host;
+use cloud_core::{Cloud, CloudEffect, CloudEvent, Work, WorkResult};
 use messages::Message;
+use raft_group::Host;
 use replica::{Event, QuorumInfo, SessionId};
 use runtime::System;
 use std::cell::Cell;
@@ -31,7 +31,7 @@ pub struct Shell {
     pub dir: PathBuf,
     pub requests: Rc<Requests>,
     workers: Workers,
-    pub orders: Rc<Orders>,
+    pub job_runner: Rc<JobRunner>,
     pub uploads: Transfers,
     pub downloads: Transfers,
     pub ownership: Rc<Ownership>,
@@ -50,19 +50,19 @@ impl Shell {
         dir: PathBuf,
         requests: Rc<Requests>,
         workers: Workers,
-        orders: Rc<Orders>,
+        job_runner: Rc<JobRunner>,
         ownership: Rc<Ownership>,
         certificates: Certificates,
         audit: Rc<AuditLog>,
     ) -> Shell {
         let (uploads, downloads, leader, led_last) = Default::default();
-        let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
+        let membership = watch::Sender::new(requests.raft_group.machine().membership().clone());
         Shell {
             clusters: Clusters::new(ownership.ceph.clone(), requests.clone()),
             dir,
             requests,
             workers,
-            orders,
+            job_runner,
             uploads,
             downloads,
             ownership,
@@ -79,16 +79,16 @@ impl Shell {
     }
     /// The listeners follow the committed settings of TLS.
     pub fn refresh_tls(&self) {
-        if let Err(e) = self.certificates.refresh(&self.requests.ensemble.machine(), tls::now()) {
+        if let Err(e) = self.certificates.refresh(&self.requests.raft_group.machine(), tls::now()) {
             tracing::error!("TLS: {e:#}");
         }
     }
     /// Time passes.
     pub fn tick(&self) {
-        let mut dice = [0; 32];
-        System::random(&mut dice);
+        let mut random = [0; 32];
+        System::random(&mut random);
         self.requests.note_run();
-        self.requests.event(CloudEvent::Tick(dice));
+        self.requests.event(CloudEvent::Tick(random));
         // Plots have their history before anybody looks.
         self.clusters.all();
     }
@@ -99,7 +99,7 @@ impl Shell {
             drop(leader.wait_for(Option::is_none).await);
             let is_late = timeout(CUT_OFF, leader.wait_for(Option::is_some)).await.is_err();
             // (One that is alone only waits for its disk.)
-            if is_late && self.requests.ensemble.machine().view().in_log.len() != 1 {
+            if is_late && self.requests.raft_group.machine().view().in_log.len() != 1 {
                 tracing::warn!("no leader for {CUT_OFF:?}: requests are refused until a majority is back");
                 self.requests.set_cut_off(true);
                 drop(leader.wait_for(Option::is_some).await);
@@ -123,22 +123,23 @@ impl Host<Cloud> for Shell {
                 let (ceph, requests) = (self.ceph(), self.requests.clone());
                 tokio::task::spawn_local(async move {
                     let found = ceph.inventory(work).await.map_err(|fail| fail.why);
-                    requests.event(CloudEvent::Done(number, Done::Inventory(found)));
+                    requests.event(CloudEvent::Done(number, WorkResult::Inventory(found)));
                 });
             }
             CloudEffect::Work(number, Work::OpenId(provider, question)) => {
                 let requests = self.requests.clone();
                 tokio::task::spawn_local(async move {
-                    let answer = crate::openid::ask(&provider, question).await.map_err(|e| format!("{e:#}"));
-                    requests.event(CloudEvent::Done(number, Done::OpenId(answer)));
+                    let answer =
+                        crate::openid::query(&provider, question).await.map_err(|e| format!("{e:#}"));
+                    requests.event(CloudEvent::Done(number, WorkResult::OpenId(answer)));
                 });
             }
-            CloudEffect::Work(number, work) => self.workers.order(number, work),
-            CloudEffect::Job(turn) => self.orders.turn(turn),
+            CloudEffect::Work(number, work) => self.workers.submit(number, work),
+            CloudEffect::Job(turn) => self.job_runner.turn(turn),
             CloudEffect::Audit(line) => self.audit.write(&line),
             CloudEffect::Resume => {
-                let ensemble = self.requests.ensemble.clone();
-                tokio::task::spawn_local(async move { ensemble.event(Event::Own(CloudEvent::Resume)) });
+                let raft_group = self.requests.raft_group.clone();
+                tokio::task::spawn_local(async move { raft_group.event(Event::Own(CloudEvent::Resume)) });
             }
             CloudEffect::Membership(membership) => drop(self.membership.send_replace(membership)),
         }
@@ -149,8 +150,11 @@ impl Host<Cloud> for Shell {
         }
         if info.leads {
             self.led_last.set(true);
-            self.orders.sweep_soon();
-        } else if info.leader.as_ref().is_some_and(|l| *l != self.requests.ensemble.machine().view().own.name)
+            self.job_runner.sweep_soon();
+        } else if info
+            .leader
+            .as_ref()
+            .is_some_and(|l| *l != self.requests.raft_group.machine().view().own.name)
             && self.led_last.replace(false)
         {
             // The new leader blocklists them. Later transfers shall not find that out by failing.

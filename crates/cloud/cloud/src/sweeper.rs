@@ -52,9 +52,9 @@ impl Sweeper {
                 Ok(()) => litter.notified().await,
                 Err(_) => drop(timeout(RETRY, litter.notified()).await),
             }
-            let is_here = |pool: &&CephPool| pool.account.cluster == cluster;
+            let is_in_cluster = |pool: &&CephPool| pool.account.cluster == cluster;
             let pools: Vec<CephPool> =
-                self.fencing.ceph.storage(|s| s.pools().filter(is_here).cloned().collect());
+                self.fencing.ceph.storage(|s| s.pools().filter(is_in_cluster).cloned().collect());
             if pools.is_empty() {
                 return drop(self.tasks.borrow_mut().remove(&cluster));
             }

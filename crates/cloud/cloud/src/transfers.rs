@@ -62,8 +62,8 @@ impl Transfers {
         let new = || Rc::new(Project { own: semaphore(1), running: semaphore(RUNNING_MAX) });
         let project = projects.entry(project).or_insert_with(new);
         if Rc::strong_count(project) > ADMITTED_MAX {
-            let says = format!("This project has {ADMITTED_MAX} transfers of images that run or wait.");
-            return Err(Fault::new(429, says).with("retry-after", "5"));
+            let message = format!("This project has {ADMITTED_MAX} transfers of images that run or wait.");
+            return Err(Fault::new(429, message).with("retry-after", "5"));
         }
         let (all_own, shared) = (self.own.clone(), self.shared.clone());
         Ok(Transfer { project: project.clone(), all_own, shared, permits: Vec::new() })

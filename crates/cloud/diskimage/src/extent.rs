@@ -43,7 +43,7 @@ pub struct Packed {
     /// Size of the whole cluster.
     pub(crate) cluster: usize,
     /// Length of the extent. The disk may end within the cluster.
-    pub(crate) wanted: usize,
+    pub(crate) extent_length: usize,
 }
 
 /// How a cluster is compressed.
@@ -76,10 +76,10 @@ impl Packed {
             }
             Codec::Zstd => unpack_zstd(packed, &mut out),
         };
-        if length.is_none_or(|length| length < self.wanted) {
+        if length.is_none_or(|length| length < self.extent_length) {
             return Err(Refusal::Damaged);
         }
-        out.truncate(self.wanted);
+        out.truncate(self.extent_length);
         Ok(out)
     }
 }
@@ -96,13 +96,13 @@ fn inflate(packed: &[u8], out: &mut [u8], flags: u32) -> Option<usize> {
 fn unpack_zstd(mut packed: &[u8], out: &mut [u8]) -> Option<usize> {
     let mut length = 0;
     while length < out.len() {
-        let room = out.len() - length;
+        let remaining = out.len() - length;
         // (A decoder that is used again takes memory for the window that the frame claims to have.)
         let mut frame = FrameDecoder::new();
         frame.reset(&mut packed).ok()?;
         // One byte more than there is room for: otherwise a last block without bytes would be left.
-        let ended = frame.decode_blocks(&mut packed, BlockDecodingStrategy::UptoBytes(room + 1)).ok()?;
-        if !ended || frame.can_collect() > room {
+        let ended = frame.decode_blocks(&mut packed, BlockDecodingStrategy::UptoBytes(remaining + 1)).ok()?;
+        if !ended || frame.can_collect() > remaining {
             return None;
         }
         length += frame.read(&mut out[length..]).ok()?;
@@ -116,8 +116,8 @@ mod tests {
     use miniz_oxide::deflate::{compress_to_vec, compress_to_vec_zlib};
     use ruzstd::encoding::{CompressionLevel, compress_to_vec as zstd};
 
-    fn packed(codec: Codec, cluster: usize, wanted: usize) -> Packed {
-        Packed { offset: 0, length: 0, codec, cluster, wanted }
+    fn packed(codec: Codec, cluster: usize, extent_length: usize) -> Packed {
+        Packed { offset: 0, length: 0, codec, cluster, extent_length }
     }
 
     fn cluster() -> Vec<u8> {

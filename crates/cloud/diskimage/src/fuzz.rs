@@ -95,7 +95,7 @@ pub fn fuzz_image(data: &[u8]) -> Vec<u64> {
     let file = Sparse::from_bytes(data);
     let mut reader = Reader::new(file.format, file.length);
     let read = read(&file, &mut reader);
-    let mut way = vec![match &read {
+    let mut coverage = vec![match &read {
         Ok(kinds) => *kinds,
         Err(refused) => reason(refused),
     }];
@@ -109,10 +109,10 @@ pub fn fuzz_image(data: &[u8]) -> Vec<u64> {
                 assert_eq!(early, Ok(()), "refused early, taken late");
                 assert_eq!(reader.size(), Some(image.virtual_size), "two sizes: {read:?}");
             }
-            Err(refused) => way.push(reason(&refused)),
+            Err(refused) => coverage.push(reason(&refused)),
         }
     }
-    way
+    coverage
 }
 
 /// A number for the reasons of a refusal, without numbers and texts from the file.

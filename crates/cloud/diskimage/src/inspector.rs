@@ -26,9 +26,9 @@ pub struct Inspector {
     declared: Option<Format>,
     file: Pieces,
     /// Bytes that have passed by.
-    seen: u64,
+    bytes_seen: u64,
     /// The part of the file that is being kept, not over yet.
-    wanted: Option<Need>,
+    needed: Option<Need>,
     kept: Vec<u8>,
     tail: Vec<u8>,
     refused: Option<Refused>,
@@ -40,8 +40,8 @@ impl Inspector {
         Inspector {
             declared,
             file: Pieces::new(None),
-            seen: 0,
-            wanted: Some(Need { offset: 0, length: HEAD }),
+            bytes_seen: 0,
+            needed: Some(Need { offset: 0, length: HEAD }),
             kept: Vec::new(),
             tail: Vec::new(),
             refused: None,
@@ -52,13 +52,13 @@ impl Inspector {
     pub fn feed(&mut self, mut bytes: &[u8]) -> Result<(), Refused> {
         self.tail.extend_from_slice(&bytes[bytes.len().saturating_sub(TAIL)..]);
         self.tail.drain(..self.tail.len().saturating_sub(TAIL));
-        while let Some(need) = self.wanted {
+        while let Some(need) = self.needed {
             // Bytes before the wanted ones pass by.
-            let before = need.offset.saturating_sub(self.seen).min(bytes.len() as u64);
+            let before = need.offset.saturating_sub(self.bytes_seen).min(bytes.len() as u64);
             let (_, rest) = bytes.split_at(before as usize);
             let (keep, rest) = rest.split_at(rest.len().min(need.length - self.kept.len()));
             self.kept.extend_from_slice(keep);
-            self.seen += before + keep.len() as u64;
+            self.bytes_seen += before + keep.len() as u64;
             bytes = rest;
             if self.kept.len() < need.length {
                 break;
@@ -66,12 +66,12 @@ impl Inspector {
             self.put_kept();
             match self.judge() {
                 Ok(_) | Err(Stop::Length) => {}
-                Err(Stop::Need(need)) if need.offset >= self.seen => self.wanted = Some(need),
+                Err(Stop::Need(need)) if need.offset >= self.bytes_seen => self.needed = Some(need),
                 Err(Stop::Need(_)) => self.refused = Some(Refusal::Malformed("the order of headers").into()),
                 Err(Stop::Refused(refused)) => self.refused = Some(refused),
             }
         }
-        self.seen += bytes.len() as u64;
+        self.bytes_seen += bytes.len() as u64;
         self.refused.clone().map_or(Ok(()), Err)
     }
 
@@ -81,8 +81,8 @@ impl Inspector {
             return Err(refused);
         }
         self.put_kept();
-        self.file.put(self.seen - self.tail.len() as u64, std::mem::take(&mut self.tail).into());
-        self.file.length = Some(self.seen);
+        self.file.put(self.bytes_seen - self.tail.len() as u64, std::mem::take(&mut self.tail).into());
+        self.file.length = Some(self.bytes_seen);
         self.judge().map_err(|stop| match stop {
             Stop::Refused(refused) => refused,
             Stop::Need(_) | Stop::Length => Refusal::Malformed("the order of headers").into(),
@@ -90,7 +90,7 @@ impl Inspector {
     }
 
     fn put_kept(&mut self) {
-        if let Some(need) = self.wanted.take() {
+        if let Some(need) = self.needed.take() {
             self.file.put(need.offset, std::mem::take(&mut self.kept).into());
         }
     }

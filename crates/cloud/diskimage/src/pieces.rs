@@ -79,8 +79,8 @@ impl Pieces {
         self.reaches(offset, length as u64)?;
         let end = offset + length as u64;
         let has = |(from, bytes): &(u64, Bytes)| *from <= offset && end <= from + bytes.len() as u64;
-        let place = self.held.iter().position(has).ok_or(Stop::Need(Need { offset, length }))?;
-        self.held[..=place].rotate_right(1);
+        let position = self.held.iter().position(has).ok_or(Stop::Need(Need { offset, length }))?;
+        self.held[..=position].rotate_right(1);
         let (from, bytes) = &self.held[0];
         let skip = (offset - from) as usize;
         Ok(&bytes[skip..skip + length])

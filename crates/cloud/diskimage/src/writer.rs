@@ -115,8 +115,8 @@ impl Writer {
             let skip = self.runs.partition_point(|(run, _)| run.end <= from);
             for (run, before) in self.runs[skip..].iter().take_while(|(run, _)| run.start < from + ENTRIES) {
                 for cluster in run.start.max(from)..run.end.min(from + ENTRIES) {
-                    let place = self.data + before + cluster - run.start;
-                    entries[(cluster - from) as usize] = (place * CLUSTER) | ONCE;
+                    let position = self.data + before + cluster - run.start;
+                    entries[(cluster - from) as usize] = (position * CLUSTER) | ONCE;
                 }
             }
         }

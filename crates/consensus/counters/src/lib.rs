@@ -2,7 +2,7 @@
 //! from.
 //!
 //! Ring 2. [`Counters`] answers [`Read`] at any member, from committed state, and lets the leader carry out
-//! each [`Add`] once, however often it is asked. `crates/consensus/ensemble/examples/counters.rs` is its
+//! each [`Add`] once, however often it is asked. `crates/consensus/raft-group/examples/counters.rs` is its
 //! program; `crates/consensus/counters/tests/sim.rs` runs it under every fault, from seeds.
 
 mod wire;
@@ -12,8 +12,8 @@ pub use wire::{Add, Caller, Read, Sum};
 use bytes::Bytes;
 use messages::{Message, Payload};
 use replica::{
-    Answer, Answers, Asked, Batch, Deferred, Draft, Effect, Event, Machine, Proposal, Proposals, QuorumInfo,
-    SessionId, Staged, Table, Waits, message,
+    Answer, Answers, Batch, Deferred, Effect, Event, Machine, PendingChanges, PendingTable, Proposal,
+    Proposals, QuorumInfo, RequestId, SessionId, Table, Waits, message,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use types::Utime;
@@ -31,7 +31,7 @@ type Out = Vec<Effect<Caller, Nothing>>;
 #[derive(Debug)]
 struct Waiting {
     session: SessionId,
-    asked: Asked,
+    request_id: RequestId,
     answer: Message,
 }
 
@@ -57,7 +57,7 @@ pub struct Counters {
     members: BTreeSet<String>,
     table: Table<u64>,
     /// Sums that no commit holds yet.
-    staged: Staged<u64>,
+    pending: PendingChanges<u64>,
     answers: Answers,
     proposals: Proposals<Waiting>,
     deferred: Deferred<Request>,
@@ -71,7 +71,7 @@ impl Counters {
     pub fn load(mut keys: BTreeMap<String, Bytes>, members: BTreeSet<String>) -> Counters {
         Counters {
             table: Table::take(PREFIX, &mut keys),
-            staged: Staged::default(),
+            pending: PendingChanges::default(),
             answers: Answers::take(&mut keys),
             members,
             proposals: Proposals::load(&keys),
@@ -111,21 +111,21 @@ impl Counters {
             }
             return out.push(Effect::Forward(id, caller, msg));
         }
-        let asked = Asked { client: caller.0, kind: Add::KIND, tid: msg.header.tid };
-        if let Some(answer) = self.answers.answer(&asked) {
-            return out.push(Effect::Send(id, answer.message(asked.tid)));
+        let request_id = RequestId { client: caller.0, kind: Add::KIND, tid: msg.header.tid };
+        if let Some(answer) = self.answers.answer(&request_id) {
+            return out.push(Effect::Send(id, answer.message(request_id.tid)));
         }
-        if let Some(w) = self.proposals.waiting().find(|w| w.asked == asked) {
+        if let Some(w) = self.proposals.waiting().find(|w| w.request_id == request_id) {
             w.session = id;
             return;
         }
-        let mut next = Draft::new(&self.table, &mut self.staged);
+        let mut next = PendingTable::new(&self.table, &mut self.pending);
         let sum = next.get(&add.counter).copied().unwrap_or(0).checked_add(add.by);
         if let Some(n) = sum {
             next.set(add.counter, n);
         }
-        let answer = message(&Sum(sum)).with_tid(asked.tid);
-        self.proposals.wait(Waiting { session: id, asked, answer });
+        let answer = message(&Sum(sum)).with_tid(request_id.tid);
+        self.proposals.wait(Waiting { session: id, request_id, answer });
     }
 
     fn handle_deferred(&mut self, out: &mut Out) {
@@ -141,9 +141,9 @@ impl Counters {
             return;
         }
         let mut batch = Batch::default();
-        Draft::new(&self.table, &mut self.staged).stage(&mut batch);
+        PendingTable::new(&self.table, &mut self.pending).encode_pending(&mut batch);
         let answered = self.proposals.waiting_for_next().iter();
-        self.answers.remember(answered.map(|w| (w.asked, Answer::of(&w.answer))), &mut batch);
+        self.answers.remember(answered.map(|w| (w.request_id, Answer::of(&w.answer))), &mut batch);
         out.push(Effect::Propose(self.proposals.propose(batch)));
     }
 
@@ -159,7 +159,7 @@ impl Counters {
     /// tells then.
     fn give_up(&mut self, out: &mut Out) {
         out.extend(self.proposals.give_up().into_iter().map(|w| Effect::Close(w.session)));
-        self.staged = Staged::default();
+        self.pending = PendingChanges::default();
     }
 
     /// Requests that the leader was handed may be lost.
@@ -218,7 +218,7 @@ impl Machine for Counters {
                 self.handle_deferred(&mut out);
             }
             Event::LeaderLost => self.leader_lost(&mut out),
-            Event::JoinAsked { name, node, .. } => {
+            Event::JoinRequested { name, node, .. } => {
                 if self.quorum.leads && self.members.contains(&name) {
                     out.push(Effect::Admit { name, node });
                 }

@@ -6,7 +6,7 @@ use counters::{Add, Caller, Counters, Read};
 use messages::Message;
 use quorum::{Config, Loaded, Moment, NodeId, joiner_meta};
 use replica::wire::{Forward, Gone, Hello, Join, Piece, QuorumBytes, Route, Standing};
-use replica::{Input, Member, MemberConfig, Now, Output, Part, Place, Want, message};
+use replica::{Input, Member, MemberConfig, Now, Output, Part, PartRequest, StateCursor, message};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{AddrVec, Fsid, Utime};
 
@@ -84,7 +84,7 @@ fn damaged_messages_end_a_session_at_most() {
         message(&Route { token: 1 << 62, msg: Some(read.clone()) }),
         message(&Route { token: 3, msg: None }),
         message(&Piece { id: 1, offset: 0, total: 9, data: Bytes::from_static(b"abc") }),
-        message(&Want { transfer: 2, from: Place::default() }),
+        message(&PartRequest { transfer: 2, from: StateCursor::default() }),
         message(&Part { records: vec![("x".into(), Bytes::from_static(b"y"))], ..Part::default() }),
         message(&Join { name: "b".into(), node: 6, ..Join::default() }),
         message(&Gone { token: 1 }),
@@ -96,13 +96,13 @@ fn damaged_messages_end_a_session_at_most() {
     for turn in 0..20_000_usize {
         let mut msg = whole[turn % whole.len()].clone();
         // One byte is another one, or the end is missing.
-        let place = turn.wrapping_mul(0x9e37_79b9) >> 3;
+        let position = turn.wrapping_mul(0x9e37_79b9) >> 3;
         for part in [&mut msg.front, &mut msg.data] {
             let mut bytes = part.to_vec();
             let len = bytes.len().max(1);
-            match bytes.get_mut(place % len) {
+            match bytes.get_mut(position % len) {
                 Some(b) if turn % 3 > 0 => *b = b.wrapping_add((turn % 255) as u8),
-                _ => bytes.truncate(place % len),
+                _ => bytes.truncate(position % len),
             }
             *part = bytes.into();
         }

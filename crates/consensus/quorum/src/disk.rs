@@ -19,7 +19,7 @@ use thiserror::Error;
 /// All records that the shell read at the start.
 #[derive(Clone, Debug, Default)]
 pub struct Loaded {
-    /// The meta record: of [`seed_meta`], [`joiner_meta`] or the last [`crate::Persist::meta`].
+    /// The meta record: of [`bootstrap_meta`], [`joiner_meta`] or the last [`crate::Persist::meta`].
     pub meta: Bytes,
     /// All entries in order of their index.
     pub entries: Vec<Bytes>,
@@ -34,10 +34,10 @@ pub enum LoadError {
     #[error("a record of the quorum does not decode")]
     Decode(#[from] DencError),
     /// Entries are missing.
-    #[error("entry {wanted} is missing: found {found}")]
+    #[error("entry {expected} is missing: found {found}")]
     Gap {
         /// The index that should come.
-        wanted: u64,
+        expected: u64,
         /// The index that came.
         found: u64,
     },
@@ -108,7 +108,7 @@ impl Decode for Meta {
 ///
 /// # Panics
 /// Without members, or with more than [`crate::MEMBERS_MAX`].
-pub fn seed_meta(own: NodeId, members: &[(NodeId, String)]) -> Bytes {
+pub fn bootstrap_meta(own: NodeId, members: &[(NodeId, String)]) -> Bytes {
     assert!(!members.is_empty() && members.len() <= crate::codec::MEMBERS_MAX, "a seed has members");
     let mut voters: Vec<u64> = members.iter().map(|(id, _)| id.0).collect();
     voters.sort_unstable();
@@ -144,7 +144,7 @@ pub(crate) fn open(loaded: &Loaded) -> Result<(u64, MemLog, bool), LoadError> {
         let e = get_entry(&mut d)?;
         d.expect_end("log entry")?;
         if e.index != index + 1 {
-            return Err(LoadError::Gap { wanted: index + 1, found: e.index });
+            return Err(LoadError::Gap { expected: index + 1, found: e.index });
         }
         if e.term < term {
             return Err(LoadError::Terms { index: e.index });
@@ -178,7 +178,7 @@ mod tests {
         enc.finish()
     }
     fn meta(term: u64) -> Bytes {
-        let bytes = seed_meta(NodeId(5), &[(NodeId(5), "a".into()), (NodeId(6), "b".into())]);
+        let bytes = bootstrap_meta(NodeId(5), &[(NodeId(5), "a".into()), (NodeId(6), "b".into())]);
         let mut m: Meta = denc::from_bytes_exact(&bytes).unwrap();
         m.hard_state.term = term;
         denc::to_bytes(&m, Features::ALL)
@@ -191,7 +191,7 @@ mod tests {
         };
         assert_eq!(load(vec![], 1), Ok((5, 1)));
         assert_eq!(load(vec![entry(2, 2), entry(3, 4)], 2), Ok((5, 3)));
-        assert_eq!(load(vec![entry(3, 2)], 1), Err(LoadError::Gap { wanted: 2, found: 3 }));
+        assert_eq!(load(vec![entry(3, 2)], 1), Err(LoadError::Gap { expected: 2, found: 3 }));
         assert_eq!(load(vec![entry(2, 3), entry(3, 2)], 1), Err(LoadError::Terms { index: 3 }));
         assert_eq!(load(vec![entry(2, 5)], 1), Err(LoadError::Terms { index: 2 }));
         assert_eq!(load(vec![entry(2, 2)], 3), Err(LoadError::Applied { applied: 3, first: 2, last: 2 }));

@@ -11,7 +11,7 @@ use crate::config::NodeId;
 use crate::disk::{self, LoadError, Loaded, Meta};
 use bytes::Bytes;
 use denc::Features;
-use dice::Dice;
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// More elections than the removed members can have held without us.
@@ -49,9 +49,9 @@ pub fn force_members(
     // two copies of its store never become the same member.
     let seed = match kept.len() {
         1 => random,
-        _ => kept.keys().fold(0, |seed, id| Dice::new(seed ^ id).roll()),
+        _ => kept.keys().fold(0, |seed, id| Rng::new(seed ^ id).next_u64()),
     };
-    let renamed = |old: u64| Dice::stream(seed, old).roll() | 1;
+    let renamed = |old: u64| Rng::stream(seed, old).next_u64() | 1;
     let names: BTreeMap<u64, String> = kept.into_iter().map(|(old, name)| (renamed(old), name)).collect();
     // Changes of members that wait in the log are of the old group: this index passes over them.
     let conf = Conf { index: log.last(), voters: names.keys().copied().collect(), learners: vec![], names };

@@ -60,14 +60,14 @@ pub enum Fault {
     },
     /// The leader counts on entries that we acknowledged and do not have: this store lost data. It must leave
     /// the quorum and come back with a new store.
-    #[error("our log ends at {last}, but {from} knows that we had {wanted}: this store lost entries")]
+    #[error("our log ends at {last}, but {from} knows that we had {acknowledged}: this store lost entries")]
     LogLost {
         /// The leader.
         from: NodeId,
         /// Where our log ends.
         last: u64,
         /// The index that we acknowledged.
-        wanted: u64,
+        acknowledged: u64,
     },
     /// A committed entry of ours differs from a peer's.
     #[error("entry {index} is committed here with another term than at {from}: one of the stores is corrupt")]
@@ -80,13 +80,13 @@ pub enum Fault {
 }
 
 /// The part of our own state against which a message is checked.
-pub(crate) struct Seen<'a> {
+pub(crate) struct LocalState<'a> {
     pub log: &'a MemLog,
     pub committed: u64,
     pub last: u64,
 }
 
-impl Seen<'_> {
+impl LocalState<'_> {
     fn known_term(&self, index: u64) -> Option<u64> {
         self.log.term(index).ok()
     }
@@ -104,7 +104,7 @@ impl Seen<'_> {
         match m.get_msg_type() {
             MessageType::MsgAppend => self.append(m),
             MessageType::MsgHeartbeat if m.commit > self.last => {
-                Err(Fault::LogLost { from, last: self.last, wanted: m.commit })
+                Err(Fault::LogLost { from, last: self.last, acknowledged: m.commit })
             }
             MessageType::MsgSnapshot => {
                 let meta = m.get_snapshot().get_metadata();
@@ -175,7 +175,7 @@ mod tests {
     fn check(m: &Message) -> Result<(), Fault> {
         let mut log = MemLog::default();
         log.append(&[entry(1, 1), entry(2, 3), entry(3, 3)]);
-        Seen { log: &log, committed: 2, last: 3 }.check(m)
+        LocalState { log: &log, committed: 2, last: 3 }.check(m)
     }
 
     #[test]
@@ -203,6 +203,6 @@ mod tests {
         m.commit = 3;
         assert_eq!(check(&m), Ok(()));
         m.commit = 4;
-        assert_eq!(check(&m), Err(Fault::LogLost { from: NodeId(2), last: 3, wanted: 4 }));
+        assert_eq!(check(&m), Err(Fault::LogLost { from: NodeId(2), last: 3, acknowledged: 4 }));
     }
 }

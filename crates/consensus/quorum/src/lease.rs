@@ -194,7 +194,7 @@ mod tests {
     fn ms(n: u64) -> Moment {
         Moment(n * 1000)
     }
-    fn ask(stamp: u64) -> Echo {
+    fn request(stamp: u64) -> Echo {
         Echo { nonce: 1, stamp }
     }
     fn leases() -> LeaderLeases {
@@ -206,7 +206,7 @@ mod tests {
         let mut l = leases();
         let voters = [1, 2, 3];
         assert!(!l.covered(&voters, ms(10_000)));
-        l.spoke(2, ask(1), Some(ms(10_050)), ms(10_100));
+        l.spoke(2, request(1), Some(ms(10_050)), ms(10_100));
         assert!(l.covered(&voters, ms(10_100)));
         assert!(l.covered(&voters, ms(10_849)));
         assert!(!l.covered(&voters, ms(10_850)), "counted from when we spoke, not from when we heard");
@@ -220,7 +220,7 @@ mod tests {
         let mut after = leases();
         after.predecessor(2);
         assert_eq!(after.holders().collect::<Vec<_>>(), [3]);
-        l.spoke(2, ask(1), None, ms(10_001));
+        l.spoke(2, request(1), None, ms(10_001));
         assert_eq!(l.holders().collect::<Vec<_>>(), [3]);
         l.expire(ms(10_849));
         assert_eq!(l.holders().count(), 1);
@@ -241,18 +241,18 @@ mod tests {
         let mut l = leases();
         let t = Timing::default();
         assert_eq!(l.give(2, ms(10_000)), None, "nobody asked");
-        l.spoke(2, ask(77), None, ms(10_100));
-        assert_eq!(l.give(2, ms(10_200)), Some(ask(77)));
+        l.spoke(2, request(77), None, ms(10_100));
+        assert_eq!(l.give(2, ms(10_200)), Some(request(77)));
         assert!(l.holders().any(|h| h == 2));
         // The follower's clock says anything; it asked before we received.
         let mut f = FollowerLease::default();
-        f.heard(1, 5, ask(0));
+        f.heard(1, 5, request(0));
         f.given(ms(70_000), ms(70_300), t.lease);
         assert!(f.holds(1, 5, ms(70_799)));
         assert!(!f.holds(1, 5, ms(70_800)));
         assert!(!f.holds(1, 6, ms(70_400)), "another term");
         assert!(!f.holds(2, 5, ms(70_400)), "another leader");
-        f.heard(2, 6, ask(0));
+        f.heard(2, 6, request(0));
         assert!(!f.holds(2, 6, ms(70_400)), "a new leader gives its own");
         l.expire(ms(10_949));
         assert!(l.holders().any(|h| h == 2));
@@ -261,8 +261,8 @@ mod tests {
     #[test]
     fn an_old_request_is_not_answered() {
         let mut l = leases();
-        l.spoke(2, ask(5), None, ms(10_100));
-        l.spoke(2, ask(4), None, ms(10_300));
+        l.spoke(2, request(5), None, ms(10_100));
+        l.spoke(2, request(4), None, ms(10_300));
         assert_eq!(l.give(2, ms(10_901)), None, "the one of 10.1 s is too old, the late one is older still");
     }
 }

@@ -30,7 +30,7 @@
 //!
 //! # Why `NodeId`s are random
 //!
-//! A member is known by a random number that is drawn with its store ([`joiner_meta`], [`seed_meta`]). Ranks
+//! A member is known by a random number that is drawn with its store ([`joiner_meta`], [`bootstrap_meta`]). Ranks
 //! would not do: they shift when a member is removed. Names would not do: a wiped member comes back with its
 //! old name, and has forgotten its votes and its entries. So a wiped member comes as a stranger. The leader
 //! removes the former identity, if it hears nothing from it any more, and lets the new one in.
@@ -60,7 +60,7 @@
 //!   counts on it.
 //! - After a failed write or sync the process ends.
 //!
-//! `replica::Member` drives the machine, and crate `ensemble` is the shell. See
+//! `replica::Member` drives the machine, and crate `raft-group` is the shell. See
 //! `docs/design/consensus.md`.
 //!
 //! # Tests
@@ -90,7 +90,7 @@ pub use codec::{
 #[cfg(any(test, feature = "planted"))]
 pub use config::Planted;
 pub use config::{Config, Limits, Moment, NodeId, Timing, TimingError};
-pub use disk::{LoadError, Loaded, joiner_meta, meta_id, seed_meta};
+pub use disk::{LoadError, Loaded, bootstrap_meta, joiner_meta, meta_id};
 pub use event::{Commit, Effect, Event, Member, Payload, Persist, Refusal};
 pub use forced::{ForcedMembers, force_members};
 pub use guard::Fault;

@@ -31,9 +31,9 @@ pub(crate) struct MemLog {
     /// The offer of a state for those who are too far behind. Only a leader has one.
     snapshot: Option<Snapshot>,
     /// Raft asked for a snapshot.
-    asked: Cell<bool>,
+    snapshot_requested: Cell<bool>,
     /// Raft asked for a snapshot that we do not have.
-    wanted: Cell<bool>,
+    snapshot_missing: Cell<bool>,
 }
 
 fn compacted() -> raft::Error {
@@ -105,12 +105,12 @@ impl MemLog {
     }
 
     /// Raft asked for a snapshot since the last call and there was none.
-    pub fn take_wanted(&self) -> bool {
-        self.wanted.take()
+    pub fn take_snapshot_missing(&self) -> bool {
+        self.snapshot_missing.take()
     }
     /// Raft asked for a snapshot since the last call.
-    pub fn take_asked(&self) -> bool {
-        self.asked.take()
+    pub fn take_snapshot_requested(&self) -> bool {
+        self.snapshot_requested.take()
     }
     /// Takes the offer back; true when there was one.
     pub fn drop_snapshot(&mut self) -> bool {
@@ -183,12 +183,12 @@ impl Storage for MemLog {
     }
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
-        self.asked.set(true);
+        self.snapshot_requested.set(true);
         match &self.snapshot {
             // (Who came later than the state is not named in it, and would refuse it.)
             Some(s) if s.get_metadata().index >= request_index && names(s, to) => Ok(s.clone()),
             _ => {
-                self.wanted.set(true);
+                self.snapshot_missing.set(true);
                 Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable))
             }
         }
@@ -209,10 +209,10 @@ mod tests {
         log.append(&[entry(1, 1), entry(2, 1), entry(3, 1)]);
         log.conf.voters = vec![7];
         log.offer_snapshot(Point { index: 2, term: 1 }, Bytes::new());
-        assert!(log.snapshot(0, 7).is_ok() && !log.take_wanted());
+        assert!(log.snapshot(0, 7).is_ok() && !log.take_snapshot_missing());
         (log.conf.index, log.conf.learners) = (3, vec![8]);
         assert!(log.snapshot(0, 8).is_err());
-        assert!(log.take_wanted());
+        assert!(log.take_snapshot_missing());
         assert!(log.snapshot(0, 7).is_ok(), "who is fetching it may go on");
         log.offer_snapshot(Point { index: 3, term: 1 }, Bytes::new());
         assert!(log.snapshot(0, 7).is_ok() && log.snapshot(0, 8).is_ok());
@@ -240,7 +240,7 @@ mod tests {
     fn a_wanted_snapshot_is_noticed_once() {
         let log = MemLog::default();
         assert!(log.snapshot(0, 1).is_err());
-        assert!(log.take_wanted());
-        assert!(!log.take_wanted());
+        assert!(log.take_snapshot_missing());
+        assert!(!log.take_snapshot_missing());
     }
 }

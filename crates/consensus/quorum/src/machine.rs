@@ -16,16 +16,16 @@ use crate::codec::{ENTRY_BYTES_MAX, Echo, Envelope, SnapshotBody, has_encoding, 
 use crate::config::{Config, Moment, NodeId, planted};
 use crate::disk::{self, LoadError, Loaded, Meta};
 use crate::event::{Commit, Effect, Event, Member, Payload, Persist, Refusal};
-use crate::guard::{Fault, Seen};
+use crate::guard::{Fault, LocalState};
 use crate::lease::{FollowerLease, LeaderLeases};
 use crate::log::{MemLog, Point};
-use crate::members::Wants;
+use crate::members::PendingMembership;
 use crate::snapshot::Offered;
 use bytes::Bytes;
 use denc::{Encoder, Features};
-use dice::Dice;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{RawNode, SnapshotStatus, StateRole};
+use rng::Rng;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Elections that a member may have missed. A peer could otherwise use up all terms with one message.
@@ -67,7 +67,7 @@ pub struct Quorum {
     pub(crate) id: u64,
     pub(crate) raw: RawNode<MemLog>,
     pub(crate) now: Moment,
-    dice: Dice,
+    rng: Rng,
     started: Moment,
     election_at: Moment,
     /// Until when vote requests are dropped.
@@ -91,7 +91,7 @@ pub struct Quorum {
     pub(crate) leading: Option<Leading>,
     pub(crate) following: FollowerLease,
     pub(crate) members_changed: Moment,
-    pub(crate) wants: Wants,
+    pub(crate) wants: PendingMembership,
     announced: Option<Announced>,
     pub(crate) offered: Offered,
     /// Raft's message with an offer, while the state is fetched.
@@ -132,11 +132,11 @@ impl Quorum {
         let durable_term = log.hard_state.term;
         let raw = RawNode::new(&raft_config(id, &cfg, loaded.applied), log, &logger)
             .map_err(|_| LoadError::Refused)?;
-        let mut dice = Dice::new(cfg.seed ^ id);
+        let mut rng = Rng::new(cfg.seed ^ id);
         let alone = raw.store().conf.voters == [id];
         let election_at = match alone {
             true => now,
-            false => now.plus(cfg.timing.election + dice.up_to(cfg.timing.election)),
+            false => now.plus(cfg.timing.election + rng.up_to(cfg.timing.election)),
         };
         let promise_until = match took_part && !alone && !planted!(cfg, ForgetsPromise) {
             true => now.plus(cfg.timing.promise()),
@@ -146,7 +146,7 @@ impl Quorum {
             id,
             raw,
             now,
-            dice,
+            rng,
             started: now,
             election_at,
             promise_until,
@@ -163,7 +163,7 @@ impl Quorum {
             leading: None,
             following: FollowerLease::default(),
             members_changed: now,
-            wants: Wants::default(),
+            wants: PendingMembership::default(),
             announced: None,
             offered: Offered::default(),
             fetching: None,
@@ -192,7 +192,7 @@ impl Quorum {
         self.now = self.now.max(now);
         if stopped && !self.alone() {
             let soon =
-                self.now.plus(self.cfg.timing.election / 4 + self.dice.up_to(self.cfg.timing.election / 2));
+                self.now.plus(self.cfg.timing.election / 4 + self.rng.up_to(self.cfg.timing.election / 2));
             self.election_at = self.election_at.max(soon);
         }
         self.timers();
@@ -280,7 +280,7 @@ impl Quorum {
             }
         } else if self.now >= self.election_at {
             let t = self.cfg.timing;
-            self.election_at = self.now.plus(t.election / 2 + self.dice.up_to(t.election));
+            self.election_at = self.now.plus(t.election / 2 + self.rng.up_to(t.election));
             // A member whose disk does not keep up is no good leader (and the library wants its log durable).
             if self.is_voter(self.id) && self.pending.is_empty() {
                 let _ = self.raw.campaign();
@@ -290,8 +290,7 @@ impl Quorum {
 
     fn hear_leader_until(&mut self) {
         self.promise_until = self.promise_until.max(self.now.plus(self.cfg.timing.promise()));
-        self.election_at =
-            self.now.plus(self.cfg.timing.election + self.dice.up_to(self.cfg.timing.election));
+        self.election_at = self.now.plus(self.cfg.timing.election + self.rng.up_to(self.cfg.timing.election));
     }
 
     fn propose(&mut self, tag: u64, data: Bytes) {
@@ -351,7 +350,7 @@ impl Quorum {
             let raft = &self.raw.raft;
             if raft.vote != vote && raft.vote != self.id && raft.vote != 0 {
                 let t = self.cfg.timing.election;
-                self.election_at = self.now.plus(t + self.dice.up_to(t));
+                self.election_at = self.now.plus(t + self.rng.up_to(t));
             }
         }
         self.hear(&env);
@@ -385,7 +384,7 @@ impl Quorum {
 
     pub(crate) fn admit(&self, m: &Message) -> Result<(), Fault> {
         let raft = &self.raw.raft;
-        let seen = Seen {
+        let local = LocalState {
             log: self.raw.store(),
             committed: raft.raft_log.committed,
             last: raft.raft_log.last_index(),
@@ -400,10 +399,10 @@ impl Quorum {
         }
         // The library answers or drops a message of another term without looking further.
         if m.term >= raft.term {
-            seen.check(m)?;
+            local.check(m)?;
         }
         if m.term == raft.term && raft.state == StateRole::Leader {
-            seen.check_as_leader(m)?;
+            local.check_as_leader(m)?;
         }
         if m.get_msg_type() == MessageType::MsgSnapshot {
             denc::from_bytes_exact::<SnapshotBody>(&m.get_snapshot().data)
@@ -415,8 +414,9 @@ impl Quorum {
     /// Keeps our promise to the leader; otherwise lets the library judge a vote request by log and term
     /// alone.
     fn must_ignore(&mut self, m: &Message) -> bool {
-        let ask = matches!(m.get_msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
-        if !ask || self.raw.raft.state == StateRole::Leader {
+        let is_vote_request =
+            matches!(m.get_msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
+        if !is_vote_request || self.raw.raft.state == StateRole::Leader {
             return false;
         }
         if self.now < self.promise_until {
@@ -477,8 +477,8 @@ impl Quorum {
         if std::mem::take(&mut self.nudge) {
             self.send_nudges();
         }
-        if self.raw.store().take_wanted() {
-            self.ask_snapshot();
+        if self.raw.store().take_snapshot_missing() {
+            self.request_snapshot();
         }
     }
 
@@ -626,7 +626,7 @@ impl Quorum {
         if raft.state != StateRole::Leader {
             if self.leading.take().is_some() {
                 self.drop_snapshot();
-                self.wants = Wants::default();
+                self.wants = PendingMembership::default();
                 let tags: Vec<u64> =
                     std::mem::take(&mut self.tags).into_values().map(|(_, tag)| tag).collect();
                 if !tags.is_empty() {

@@ -24,7 +24,7 @@ const CAUGHT_UP_ENTRIES: u64 = 8;
 
 /// Changes that the leader was asked for and has not made yet: name to identity (`None`: remove).
 #[derive(Debug, Default)]
-pub(crate) struct Wants(BTreeMap<String, Option<NodeId>>);
+pub(crate) struct PendingMembership(BTreeMap<String, Option<NodeId>>);
 
 impl Quorum {
     fn refuse_member(&mut self, name: String, why: Refusal) {

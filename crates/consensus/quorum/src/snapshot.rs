@@ -22,7 +22,7 @@ use raft::{ProgressState, SnapshotStatus, StateRole};
 #[derive(Debug, Default)]
 pub(crate) struct Offered {
     /// The shell was asked for a view and has not answered.
-    asked: bool,
+    requested: bool,
     /// When somebody needed it last.
     needed: Moment,
     /// Whoever gets the state needs the entries behind this index.
@@ -48,7 +48,7 @@ impl Quorum {
         for id in late {
             self.raw.report_snapshot(id, SnapshotStatus::Failure);
         }
-        if self.raw.store().take_asked() || !sending.is_empty() {
+        if self.raw.store().take_snapshot_requested() || !sending.is_empty() {
             self.offered.needed = self.now;
         } else if self.now.since(self.offered.needed) >= self.cfg.timing.snapshot_retry {
             self.drop_snapshot();
@@ -56,14 +56,14 @@ impl Quorum {
     }
 
     /// Raft needs a state that is not offered yet.
-    pub(crate) fn ask_snapshot(&mut self) {
+    pub(crate) fn request_snapshot(&mut self) {
         let at_least = self.conf().index.max(self.raw.store().start().index);
         // (Raft asks again with the next heartbeat.)
-        if self.offered.asked || self.durable < at_least {
+        if self.offered.requested || self.durable < at_least {
             return;
         }
         self.drop_snapshot();
-        self.offered = Offered { asked: true, needed: self.now, needs_behind: Some(self.durable) };
+        self.offered = Offered { requested: true, needed: self.now, needs_behind: Some(self.durable) };
         self.effects.push(Effect::NeedSnapshot { at_least });
     }
 
@@ -73,7 +73,7 @@ impl Quorum {
         let fits = self.leading.is_some() && index >= store.conf.index && index <= self.applied;
         let term = store.term_of(index).filter(|_| fits);
         let needs_behind = term.map(|_| index);
-        self.offered = Offered { asked: false, needed: self.now, needs_behind };
+        self.offered = Offered { requested: false, needed: self.now, needs_behind };
         let Some(term) = term else { return self.effects.push(Effect::DropSnapshot) };
         let body = SnapshotBody { names: store.conf.names.clone(), offer };
         self.raw.mut_store().offer_snapshot(Point { index, term }, to_bytes(&body));

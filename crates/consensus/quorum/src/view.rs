@@ -40,15 +40,15 @@ mod tests {
 
     #[test]
     fn epochs_are_even_when_stable_and_only_grow() {
-        let seen = [
+        let views = [
             election_epoch(3, true),
             election_epoch(3, false),
             election_epoch(4, true),
             election_epoch(4, false),
             election_epoch(6, true),
         ];
-        assert!(seen.windows(2).all(|w| w[0] < w[1]), "{seen:?}");
-        assert_eq!(seen[0] % 2, 0);
-        assert_eq!(seen[1] % 2, 1);
+        assert!(views.windows(2).all(|w| w[0] < w[1]), "{views:?}");
+        assert_eq!(views[0] % 2, 0);
+        assert_eq!(views[1] % 2, 1);
     }
 }

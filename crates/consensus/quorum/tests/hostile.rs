@@ -3,18 +3,18 @@
 //! others: it is a voter.)
 
 use bytes::Bytes;
-use dice::Dice;
 use quorum::{
-    Config, Effect, Envelope, Event, Limits, Loaded, Moment, NodeId, Quorum, decode_entry, decode_envelope,
-    joiner_meta, seed_meta,
+    Config, Effect, Envelope, Event, Limits, Loaded, Moment, NodeId, Quorum, bootstrap_meta, decode_entry,
+    decode_envelope, joiner_meta,
 };
+use rng::Rng;
 use std::collections::VecDeque;
 
 /// Members whose disks are instant; every message that was ever sent is kept.
 struct Cluster {
     members: Vec<Quorum>,
     queue: VecDeque<(NodeId, NodeId, Bytes)>,
-    seen: Vec<(NodeId, NodeId, Bytes)>,
+    captured: Vec<(NodeId, NodeId, Bytes)>,
     now: u64,
 }
 
@@ -24,7 +24,7 @@ impl Cluster {
         let members = ids
             .iter()
             .map(|(id, _)| {
-                let loaded = Loaded { meta: seed_meta(*id, &ids), entries: vec![], applied: 1 };
+                let loaded = Loaded { meta: bootstrap_meta(*id, &ids), entries: vec![], applied: 1 };
                 let cfg = Config {
                     limits: Limits { keep_entries: 4, ..Limits::default() },
                     ..Config::new(id.0, seed)
@@ -32,7 +32,7 @@ impl Cluster {
                 Quorum::new(cfg, &loaded, Moment(0)).unwrap()
             })
             .collect();
-        Cluster { members, queue: VecDeque::new(), seen: Vec::new(), now: 0 }
+        Cluster { members, queue: VecDeque::new(), captured: Vec::new(), now: 0 }
     }
 
     fn give(&mut self, at: usize, event: Event) {
@@ -55,7 +55,7 @@ impl Cluster {
                     Effect::Fetch { index, .. } => events.push_back(Event::Fetched(index)),
                     Effect::Send { to, data } => {
                         self.queue.push_back((from, to, data.clone()));
-                        self.seen.push((from, to, data));
+                        self.captured.push((from, to, data));
                     }
                     _ => {}
                 }
@@ -63,7 +63,7 @@ impl Cluster {
         }
     }
 
-    fn round(&mut self, rng: &mut Dice) {
+    fn round(&mut self, rng: &mut Rng) {
         self.now += 50_000;
         for at in 0..3 {
             self.give(at, Event::Tick);
@@ -80,7 +80,7 @@ impl Cluster {
     }
 }
 
-fn odd(rng: &mut Dice, v: u64) -> u64 {
+fn odd(rng: &mut Rng, v: u64) -> u64 {
     match rng.below(7) {
         0 => 0,
         1 => 1,
@@ -93,7 +93,7 @@ fn odd(rng: &mut Dice, v: u64) -> u64 {
 }
 
 /// Changes one to three fields.
-fn twist(rng: &mut Dice, env: &mut Envelope) {
+fn twist(rng: &mut Rng, env: &mut Envelope) {
     for _ in 0..=rng.below(3) {
         let Some(m) = &mut env.raft else {
             (env.visible, env.stamp) = (odd(rng, env.visible), odd(rng, env.stamp));
@@ -141,14 +141,14 @@ fn no_message_of_a_peer_makes_a_member_panic() {
     let (mut sent, mut refused) = (0, 0);
     let seeds = std::env::var("QUORUM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
     for seed in 0..seeds {
-        let mut rng = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         let mut c = Cluster::new(seed);
         for _ in 0..60 {
             c.round(&mut rng);
         }
-        let seen = c.seen.clone();
+        let captured = c.captured.clone();
         for n in 0..400 {
-            let (from, to, data) = &seen[rng.below(seen.len() as u64) as usize];
+            let (from, to, data) = &captured[rng.below(captured.len() as u64) as usize];
             let mut env = decode_envelope(data).unwrap();
             twist(&mut rng, &mut env);
             let at = c.members.iter().position(|m| m.id() == *to).unwrap();
@@ -181,9 +181,9 @@ fn bytes_that_are_no_message_are_a_fault_and_no_more() {
         Moment(0),
     )
     .unwrap();
-    let mut rng = Dice::new(5);
+    let mut rng = Rng::new(5);
     for len in 0..300 {
-        let data: Vec<u8> = (0..len).map(|_| rng.roll() as u8).collect();
+        let data: Vec<u8> = (0..len).map(|_| rng.next_u64() as u8).collect();
         let effects = q.handle(Moment(1), Event::Message { from: NodeId(2), data: data.into() });
         assert!(effects.iter().any(|e| matches!(e, Effect::Fault(_))), "{effects:?}");
     }

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use quorum::{
-    Config, Effect, Event, Fault, Loaded, Moment, NodeId, Payload, Persist, Quorum, Refusal, joiner_meta,
-    seed_meta,
+    Config, Effect, Event, Fault, Loaded, Moment, NodeId, Payload, Persist, Quorum, Refusal, bootstrap_meta,
+    joiner_meta,
 };
 use std::collections::VecDeque;
 use types::MonState;
@@ -15,7 +15,7 @@ fn ids(n: u64) -> Vec<(NodeId, String)> {
 }
 
 fn member(id: u64, of: u64, now_ms: u64) -> Quorum {
-    let loaded = Loaded { meta: seed_meta(NodeId(id), &ids(of)), entries: vec![], applied: 1 };
+    let loaded = Loaded { meta: bootstrap_meta(NodeId(id), &ids(of)), entries: vec![], applied: 1 };
     Quorum::new(Config::new(id, 7), &loaded, Moment(now_ms * MS)).unwrap()
 }
 
@@ -125,19 +125,19 @@ fn a_vote_leaves_after_it_is_durable_and_a_restarted_voter_waits() {
     let (mut a, mut b) = (member(1, 3, 0), member(2, 3, 0));
     // Nobody leads: after two seconds of silence one asks whether it would be elected, which promises
     // nothing.
-    let asked = (0..22).map(|n| a.handle(at(n * 100), Event::Tick)).find(|e| !sends(e).is_empty());
-    let asked = asked.expect("it asks");
-    assert!(persists(&asked).is_empty());
-    let answer = b.handle(at(10), to(2, &asked));
+    let requests = (0..22).map(|n| a.handle(at(n * 100), Event::Tick)).find(|e| !sends(e).is_empty());
+    let requests = requests.expect("it asks");
+    assert!(persists(&requests).is_empty());
+    let answer = b.handle(at(10), to(2, &requests));
     assert!(persists(&answer).is_empty());
     // It would: now it stands. Its own vote for itself must be durable before it asks for others.
     let stands = a.handle(at(2101), to(1, &answer));
     let [p] = &persists(&stands)[..] else { panic!("{stands:?}") };
     assert!(sends(&stands).is_empty());
-    let asks = a.handle(at(2110), Event::Persisted(p.token));
-    assert_eq!(sends(&asks).len(), 2);
+    let vote_requests = a.handle(at(2110), Event::Persisted(p.token));
+    assert_eq!(sends(&vote_requests).len(), 2);
     // The same for the voter.
-    let votes = b.handle(at(20), to(2, &asks));
+    let votes = b.handle(at(20), to(2, &vote_requests));
     let [p] = &persists(&votes)[..] else { panic!("{votes:?}") };
     assert!(sends(&votes).is_empty(), "{votes:?}");
     let voted = b.handle(at(30), Event::Persisted(p.token));
@@ -146,9 +146,13 @@ fn a_vote_leaves_after_it_is_durable_and_a_restarted_voter_waits() {
     let loaded = Loaded { meta: p.meta.clone(), entries: vec![], applied: 1 };
     let mut b = Quorum::new(Config::new(99, 7), &loaded, at(50_000)).unwrap();
     b.handle(at(50_000), Event::Tick);
-    assert!(sends(&b.handle(at(50_900), to(2, &asked))).is_empty());
-    assert!(sends(&b.handle(at(50_900), to(2, &asks))).is_empty());
-    assert_eq!(sends(&b.handle(at(51_000), to(2, &asks))).len(), 1, "after an election timeout it answers");
+    assert!(sends(&b.handle(at(50_900), to(2, &requests))).is_empty());
+    assert!(sends(&b.handle(at(50_900), to(2, &vote_requests))).is_empty());
+    assert_eq!(
+        sends(&b.handle(at(51_000), to(2, &vote_requests))).len(),
+        1,
+        "after an election timeout it answers"
+    );
 }
 
 #[test]
@@ -212,7 +216,7 @@ fn a_message_for_another_identity_is_not_taken() {
 
 #[test]
 fn a_log_is_cut_behind_what_is_applied_but_not_all_of_it() {
-    let loaded = Loaded { meta: seed_meta(NodeId(1), &ids(1)), entries: vec![], applied: 1 };
+    let loaded = Loaded { meta: bootstrap_meta(NodeId(1), &ids(1)), entries: vec![], applied: 1 };
     let mut cfg = Config::new(1, 1);
     cfg.limits.keep_entries = 10;
     let mut c = Cluster::of(vec![Quorum::new(cfg, &loaded, at(0)).unwrap()]);
@@ -234,7 +238,7 @@ fn a_log_is_cut_behind_what_is_applied_but_not_all_of_it() {
 #[test]
 fn the_log_waits_for_who_fetches_a_state_but_not_without_bounds() {
     for (hold_bytes, states) in [(1 << 20, 1), (0, 2)] {
-        let loaded = Loaded { meta: seed_meta(NodeId(1), &ids(1)), entries: vec![], applied: 1 };
+        let loaded = Loaded { meta: bootstrap_meta(NodeId(1), &ids(1)), entries: vec![], applied: 1 };
         let mut cfg = Config::new(1, 1);
         (cfg.limits.keep_entries, cfg.limits.hold_bytes) = (10, hold_bytes);
         let mut c = Cluster::of(vec![Quorum::new(cfg, &loaded, at(0)).unwrap()]);
@@ -254,8 +258,8 @@ fn the_log_waits_for_who_fetches_a_state_but_not_without_bounds() {
             }
             effects.extend(c.pass(second * 1000, second * 1000 + 1000));
         }
-        let asked = effects.iter().filter(|e| matches!(e, Effect::NeedSnapshot { .. })).count();
-        assert_eq!((asked, c.0[1].view().applied), (states, c.0[0].view().applied));
+        let requests = effects.iter().filter(|e| matches!(e, Effect::NeedSnapshot { .. })).count();
+        assert_eq!((requests, c.0[1].view().applied), (states, c.0[0].view().applied));
         // Nobody needs it any more, and the view is closed after a while.
         let later = c.pass(4000, 16_000);
         assert_eq!(later.iter().filter(|e| matches!(e, Effect::DropSnapshot)).count(), 1);
@@ -270,7 +274,7 @@ fn a_member_with_another_lease_is_not_listened_to() {
     let from = c.0[leader].id();
     let beat = c.0[leader].handle(at(4200), Event::Tick);
     let (to, data) = sends(&beat)[0].clone();
-    let loaded = Loaded { meta: seed_meta(to, &ids(3)), entries: vec![], applied: 1 };
+    let loaded = Loaded { meta: bootstrap_meta(to, &ids(3)), entries: vec![], applied: 1 };
     let mut cfg = Config::new(4, 4);
     cfg.timing = quorum::Timing::with_election(std::time::Duration::from_millis(500));
     let mut odd = Quorum::new(cfg, &loaded, at(0)).unwrap();
@@ -295,7 +299,7 @@ fn store_with_tail(id: u64, tail: &[&'static str]) -> Loaded {
         });
         entries.push(e.finish());
     }
-    Loaded { meta: seed_meta(NodeId(id), &ids(3)), entries, applied: 1 }
+    Loaded { meta: bootstrap_meta(NodeId(id), &ids(3)), entries, applied: 1 }
 }
 
 fn force(store: &Loaded, id: u64, keep: &[&str], random: u64) -> Option<Loaded> {

@@ -24,7 +24,7 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// A client's request, as the client numbered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Asked {
+pub struct RequestId {
     /// The client's number, which nobody else can have (a global id).
     pub client: u64,
     /// Message type of the request.
@@ -79,16 +79,16 @@ impl Answer {
 
 #[derive(Clone, Debug, PartialEq)]
 struct Record {
-    asked: Asked,
+    request_id: RequestId,
     answer: Answer,
 }
 
 impl Encode for Record {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
-            e.u64(self.asked.client);
-            e.u16(self.asked.kind);
-            e.u64(self.asked.tid);
+            e.u64(self.request_id.client);
+            e.u16(self.request_id.kind);
+            e.u64(self.request_id.tid);
             e.u16(self.answer.kind);
             e.u16(self.answer.version);
             e.u16(self.answer.compat);
@@ -100,19 +100,19 @@ impl Encode for Record {
 impl Decode for Record {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("answered request", 1)?;
-        let asked = Asked { client: d.u64()?, kind: d.u16()?, tid: d.u64()? };
+        let request_id = RequestId { client: d.u64()?, kind: d.u16()?, tid: d.u64()? };
         let (kind, version, compat) = (d.u16()?, d.u16()?, d.u16()?);
         let answer = Answer { kind, version, compat, front: d.get()?, data: d.get()? };
-        Ok(Record { asked, answer })
+        Ok(Record { request_id, answer })
     }
 }
 
 /// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Answers {
-    answers: BTreeMap<Asked, (u64, Answer)>,
+    answers: BTreeMap<RequestId, (u64, Answer)>,
     /// By number, ascending: what was asked, and the bytes of its answer.
-    order: BTreeMap<u64, (Asked, usize)>,
+    order: BTreeMap<u64, (RequestId, usize)>,
     of_client: BTreeMap<u64, BTreeSet<u64>>,
     bytes: usize,
 }
@@ -131,21 +131,21 @@ impl Answers {
     fn insert(&mut self, n: u64, r: Record) {
         self.remove(n);
         self.bytes += r.answer.len();
-        self.order.insert(n, (r.asked, r.answer.len()));
-        self.of_client.entry(r.asked.client).or_default().insert(n);
-        self.answers.insert(r.asked, (n, r.answer));
+        self.order.insert(n, (r.request_id, r.answer.len()));
+        self.of_client.entry(r.request_id.client).or_default().insert(n);
+        self.answers.insert(r.request_id, (n, r.answer));
     }
     fn remove(&mut self, n: u64) {
-        let Some((asked, bytes)) = self.order.remove(&n) else { return };
+        let Some((request_id, bytes)) = self.order.remove(&n) else { return };
         self.bytes -= bytes;
-        if let Some(all) = self.of_client.get_mut(&asked.client) {
+        if let Some(all) = self.of_client.get_mut(&request_id.client) {
             all.remove(&n);
             if all.is_empty() {
-                self.of_client.remove(&asked.client);
+                self.of_client.remove(&request_id.client);
             }
         }
-        if self.answers.get(&asked).is_some_and(|(m, _)| *m == n) {
-            self.answers.remove(&asked);
+        if self.answers.get(&request_id).is_some_and(|(m, _)| *m == n) {
+            self.answers.remove(&request_id);
         }
     }
     /// Numbers of the answers that make room for new ones.
@@ -153,7 +153,7 @@ impl Answers {
         let mut gone = BTreeSet::new();
         let mut new: BTreeMap<u64, usize> = BTreeMap::new();
         for r in records {
-            *new.entry(r.asked.client).or_default() += 1;
+            *new.entry(r.request_id.client).or_default() += 1;
         }
         for (client, new) in new {
             let old = self.of_client.get(&client);
@@ -175,14 +175,15 @@ impl Answers {
         gone
     }
     /// The answer that was given.
-    pub fn answer(&self, asked: &Asked) -> Option<&Answer> {
-        self.answers.get(asked).map(|(_, answer)| answer)
+    pub fn answer(&self, request_id: &RequestId) -> Option<&Answer> {
+        self.answers.get(request_id).map(|(_, answer)| answer)
     }
     /// Puts answers into the batch that holds the changes that they speak of.
-    pub fn remember(&self, new: impl IntoIterator<Item = (Asked, Answer)>, batch: &mut Batch) {
-        let is_kept =
-            |r: &Record| r.asked.tid != 0 && r.asked.client != 0 && r.answer.len() <= ANSWER_BYTES_MAX;
-        let new = new.into_iter().map(|(asked, answer)| Record { asked, answer });
+    pub fn remember(&self, new: impl IntoIterator<Item = (RequestId, Answer)>, batch: &mut Batch) {
+        let is_kept = |r: &Record| {
+            r.request_id.tid != 0 && r.request_id.client != 0 && r.answer.len() <= ANSWER_BYTES_MAX
+        };
+        let new = new.into_iter().map(|(request_id, answer)| Record { request_id, answer });
         let new: Vec<Record> = new.filter(is_kept).collect();
         for n in self.surplus(&new) {
             batch.delete(num_key(PREFIX, n));
@@ -209,11 +210,11 @@ impl Answers {
 mod tests {
     use super::*;
 
-    fn asked_by(client: u64, tid: u64) -> Asked {
-        Asked { client, kind: 50, tid }
+    fn request_of(client: u64, tid: u64) -> RequestId {
+        RequestId { client, kind: 50, tid }
     }
-    fn asked(tid: u64) -> Asked {
-        asked_by(4100, tid)
+    fn request_id(tid: u64) -> RequestId {
+        request_of(4100, tid)
     }
     fn answer(text: &'static [u8]) -> Answer {
         Answer { kind: 51, version: 1, compat: 1, front: Bytes::from_static(text), data: Bytes::new() }
@@ -226,9 +227,9 @@ mod tests {
             }
         }
     }
-    fn give(log: &mut Answers, kv: &mut Stored, asked: &[Asked], answer: &Answer) {
+    fn give(log: &mut Answers, kv: &mut Stored, request_id: &[RequestId], answer: &Answer) {
         let mut b = Batch::default();
-        log.remember(asked.iter().map(|a| (*a, answer.clone())), &mut b);
+        log.remember(request_id.iter().map(|a| (*a, answer.clone())), &mut b);
         store(kv, &b);
         log.commit(&b);
     }
@@ -237,25 +238,25 @@ mod tests {
     fn an_answer_is_known_once_it_is_committed() {
         let (mut log, mut kv) = (Answers::default(), Stored::new());
         let mut b = Batch::default();
-        log.remember([(asked(1), answer(b"ok"))], &mut b);
-        assert!(log.answer(&asked(1)).is_none());
+        log.remember([(request_id(1), answer(b"ok"))], &mut b);
+        assert!(log.answer(&request_id(1)).is_none());
         store(&mut kv, &b);
         log.commit(&b);
-        assert_eq!(log.answer(&asked(1)), Some(&answer(b"ok")));
-        assert_eq!(Answers::take(&mut kv.clone()).answer(&asked(1)), Some(&answer(b"ok")));
+        assert_eq!(log.answer(&request_id(1)), Some(&answer(b"ok")));
+        assert_eq!(Answers::take(&mut kv.clone()).answer(&request_id(1)), Some(&answer(b"ok")));
     }
 
     #[test]
     fn a_busy_client_makes_nobody_elses_answer_forgotten() {
         let (mut log, mut kv) = (Answers::default(), Stored::new());
-        give(&mut log, &mut kv, &[asked_by(7, 1)], &answer(b"once"));
+        give(&mut log, &mut kv, &[request_of(7, 1)], &answer(b"once"));
         for tid in 1..=3 * KEPT as u64 {
-            give(&mut log, &mut kv, &[asked(tid)], &answer(b"ok"));
+            give(&mut log, &mut kv, &[request_id(tid)], &answer(b"ok"));
         }
-        assert_eq!(log.answer(&asked_by(7, 1)), Some(&answer(b"once")));
+        assert_eq!(log.answer(&request_of(7, 1)), Some(&answer(b"once")));
         let last = 3 * KEPT as u64;
-        assert!(log.answer(&asked(last - KEPT_OF_ONE as u64)).is_none());
-        assert!(log.answer(&asked(last - KEPT_OF_ONE as u64 + 1)).is_some());
+        assert!(log.answer(&request_id(last - KEPT_OF_ONE as u64)).is_none());
+        assert!(log.answer(&request_id(last - KEPT_OF_ONE as u64 + 1)).is_some());
         let again = Answers::take(&mut kv.clone());
         assert_eq!((again.order, again.of_client), (log.order, log.of_client));
     }
@@ -264,23 +265,23 @@ mod tests {
     fn no_more_are_kept_than_the_bounds_allow() {
         let (mut log, mut kv) = (Answers::default(), Stored::new());
         for client in 1..=KEPT as u64 + 5 {
-            give(&mut log, &mut kv, &[asked_by(client, 1)], &answer(b"ok"));
+            give(&mut log, &mut kv, &[request_of(client, 1)], &answer(b"ok"));
         }
         assert_eq!((log.order.len(), log.answers.len(), log.bytes), (KEPT, KEPT, 2 * KEPT));
-        assert!(log.answer(&asked_by(5, 1)).is_none() && log.answer(&asked_by(6, 1)).is_some());
+        assert!(log.answer(&request_of(5, 1)).is_none() && log.answer(&request_of(6, 1)).is_some());
         for client in 1..=300 {
-            give(&mut log, &mut kv, &[asked_by(client, 2)], &answer(&[0; ANSWER_BYTES_MAX]));
+            give(&mut log, &mut kv, &[request_of(client, 2)], &answer(&[0; ANSWER_BYTES_MAX]));
             assert!(log.bytes <= BYTES_MAX);
         }
         assert_eq!(log.order.len(), BYTES_MAX / ANSWER_BYTES_MAX);
         // Many at once, by one client and by many.
-        let many: Vec<Asked> = (1..=1000).map(asked).collect();
+        let many: Vec<RequestId> = (1..=1000).map(request_id).collect();
         give(&mut log, &mut kv, &many, &answer(b"ok"));
-        give(&mut log, &mut kv, &[asked(1001)], &answer(b"ok"));
+        give(&mut log, &mut kv, &[request_id(1001)], &answer(b"ok"));
         assert_eq!(log.of_client[&4100].len(), KEPT_OF_ONE);
         // The same again: the new answer is the one.
-        give(&mut log, &mut kv, &[asked(1001)], &answer(b"other"));
-        assert_eq!(log.answer(&asked(1001)), Some(&answer(b"other")));
+        give(&mut log, &mut kv, &[request_id(1001)], &answer(b"other"));
+        assert_eq!(log.answer(&request_id(1001)), Some(&answer(b"other")));
         let sizes: usize = log.order.values().map(|(_, bytes)| bytes).sum();
         assert_eq!((log.bytes, log.of_client.values().map(BTreeSet::len).sum()), (sizes, log.order.len()));
     }

@@ -7,7 +7,7 @@
 //!
 //! - [`Machine`]: a program's state machine. `crates/consensus/counters` is the smallest one.
 //! - [`Member`]: one member of an ensemble, with the quorum's machine and the program's in it. Crate
-//!   `ensemble` is its shell.
+//!   `raft-group` is its shell.
 //! - [`Proposals`], [`Deferred`]: the proposal in flight, and the requests that wait for it.
 //! - [`Answers`]: a request that is asked again, because a member went away, is not carried out twice.
 //! - [`Offer`], [`Part`], [`Stage`]: the whole state on its way to a member that lacks too much of the log.
@@ -19,7 +19,7 @@
 
 mod answers;
 mod deferred;
-mod heard;
+mod inbound;
 mod kv;
 pub mod level;
 mod machine;
@@ -32,7 +32,7 @@ mod table;
 mod transfer;
 pub mod wire;
 
-pub use answers::{Answer, Answers, Asked};
+pub use answers::{Answer, Answers, RequestId};
 pub use deferred::{Deferred, Waits};
 pub use kv::{Batch, Change, Proposal, Stored, VERSION_KEY, num_key, take, version};
 pub use machine::{
@@ -42,5 +42,5 @@ pub use member::{Input, Member, MemberConfig, Now, Output, Write, message};
 #[cfg(feature = "testing")]
 pub use memory_store::{MemoryStore, MemoryView};
 pub use proposals::Proposals;
-pub use table::{Draft, Staged, Table, encoded};
-pub use transfer::{Offer, PART_BYTES, Packer, Part, Place, Stage, Sum, Want};
+pub use table::{PendingChanges, PendingTable, Table, encoded};
+pub use transfer::{Offer, PART_BYTES, Packer, Part, PartRequest, Stage, StateCursor, Sum};

@@ -160,7 +160,7 @@ pub enum Event<C, E> {
     LeaderLost,
     /// Somebody outside of the quorum asks to be let in, and proved the members' key; [`Effect::Admit`] does
     /// it.
-    JoinAsked {
+    JoinRequested {
         /// Its name.
         name: String,
         /// Its identity in the log.

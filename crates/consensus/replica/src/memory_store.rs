@@ -1,6 +1,6 @@
-//! [`MemoryStore`]: a member's store for simulations. It stands in for the one of crate `ensemble`.
+//! [`MemoryStore`]: a member's store for simulations. It stands in for the one of crate `raft-group`.
 
-use crate::{Input, Packer, Part, Stored, Sum, Want, Write};
+use crate::{Input, Packer, Part, PartRequest, Stored, Sum, Write};
 use bytes::Bytes;
 use quorum::{Loaded, NodeId, Persist, joiner_meta};
 use std::collections::BTreeMap;
@@ -106,7 +106,7 @@ pub struct MemoryView {
 
 impl MemoryView {
     /// A piece of at most `bytes`; nothing if another view is wanted.
-    pub fn part(&self, want: Want, bytes: usize) -> Option<Part> {
+    pub fn part(&self, want: PartRequest, bytes: usize) -> Option<Part> {
         (want.transfer == self.transfer).then(|| {
             let from = want.from.key.clone();
             let mut packer = Packer::new(want, bytes);

@@ -1,4 +1,4 @@
-//! [`Table`]: one service's keyed records as committed. [`Draft`]: the same with what the leader staged.
+//! [`Table`]: one service's keyed records as committed. [`PendingTable`]: the same with what the leader staged.
 //!
 //! Keys are relative to the table's prefix.
 
@@ -59,15 +59,15 @@ impl<V: Encode + Decode + Clone + PartialEq> Table<V> {
 
 /// Changes to a table's records that no commit holds yet, by name; `None` removes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Staged<V>(BTreeMap<String, Option<V>>);
+pub struct PendingChanges<V>(BTreeMap<String, Option<V>>);
 
-impl<V> Default for Staged<V> {
+impl<V> Default for PendingChanges<V> {
     fn default() -> Self {
-        Staged(BTreeMap::new())
+        PendingChanges(BTreeMap::new())
     }
 }
 
-impl<V> Staged<V> {
+impl<V> PendingChanges<V> {
     /// True when nothing is staged.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -77,19 +77,19 @@ impl<V> Staged<V> {
 /// A table as it will be after the next commit. The code that prepares a proposal reads and changes it;
 /// nobody else sees it.
 #[derive(Debug)]
-pub struct Draft<'a, V> {
+pub struct PendingTable<'a, V> {
     table: &'a Table<V>,
-    staged: &'a mut Staged<V>,
+    pending: &'a mut PendingChanges<V>,
 }
 
-impl<'a, V: Encode + Decode + Clone + PartialEq> Draft<'a, V> {
+impl<'a, V: Encode + Decode + Clone + PartialEq> PendingTable<'a, V> {
     /// The committed records with what is staged on top of them.
-    pub fn new(table: &'a Table<V>, staged: &'a mut Staged<V>) -> Draft<'a, V> {
-        Draft { table, staged }
+    pub fn new(table: &'a Table<V>, pending: &'a mut PendingChanges<V>) -> PendingTable<'a, V> {
+        PendingTable { table, pending }
     }
     /// One record.
     pub fn get(&self, name: &str) -> Option<&V> {
-        match self.staged.0.get(name) {
+        match self.pending.0.get(name) {
             Some(v) => v.as_ref(),
             None => self.table.committed.get(name),
         }
@@ -98,8 +98,8 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> Draft<'a, V> {
     pub fn names<'b>(&'b self, prefix: &'b str) -> impl Iterator<Item = &'b str> + 'b {
         let old = self.table.committed.range(prefix.to_owned()..).map(|(k, _)| k.as_str());
         let old = old.take_while(move |k| k.starts_with(prefix));
-        let old = old.filter(move |k| !self.staged.0.contains_key(*k));
-        let new = self.staged.0.range(prefix.to_owned()..);
+        let old = old.filter(move |k| !self.pending.0.contains_key(*k));
+        let new = self.pending.0.range(prefix.to_owned()..);
         let new = new.take_while(move |(k, _)| k.starts_with(prefix)).filter(|(_, v)| v.is_some());
         old.chain(new.map(|(k, _)| k.as_str()))
     }
@@ -112,22 +112,22 @@ impl<'a, V: Encode + Decode + Clone + PartialEq> Draft<'a, V> {
     pub fn set(&mut self, name: impl Into<String>, v: V) {
         let name = name.into();
         if self.get(&name) != Some(&v) {
-            self.staged.0.insert(name, Some(v));
+            self.pending.0.insert(name, Some(v));
         }
     }
     /// Stages a removal.
     pub fn remove(&mut self, name: &str) {
         if self.get(name).is_some() {
-            self.staged.0.insert(name.to_owned(), None);
+            self.pending.0.insert(name.to_owned(), None);
         }
     }
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
-        !self.staged.is_empty()
+        !self.pending.is_empty()
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
-        for (k, v) in std::mem::take(&mut self.staged.0) {
+    pub fn encode_pending(&mut self, batch: &mut Batch) {
+        for (k, v) in std::mem::take(&mut self.pending.0) {
             let key = format!("{}{k}", self.table.prefix);
             match v {
                 Some(v) => batch.put(key, encoded(&v)),
@@ -151,13 +151,13 @@ mod tests {
     #[test]
     fn staged_changes_show_only_after_commit() {
         let mut t: Table<String> = Table::take("t/", &mut Stored::new());
-        let mut staged = Staged::default();
-        let mut commit = |t: &mut Table<String>, change: fn(&mut Draft<'_, String>)| {
-            let (mut b, mut draft) = (Batch::default(), Draft::new(t, &mut staged));
-            change(&mut draft);
-            assert!(draft.is_dirty());
-            draft.stage(&mut b);
-            assert!(!draft.is_dirty() && t.commit(&b));
+        let mut pending = PendingChanges::default();
+        let mut commit = |t: &mut Table<String>, change: fn(&mut PendingTable<'_, String>)| {
+            let (mut b, mut pending_table) = (Batch::default(), PendingTable::new(t, &mut pending));
+            change(&mut pending_table);
+            assert!(pending_table.is_dirty());
+            pending_table.encode_pending(&mut b);
+            assert!(!pending_table.is_dirty() && t.commit(&b));
             b
         };
         let b = commit(&mut t, |next| {

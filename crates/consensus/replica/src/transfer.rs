@@ -1,7 +1,7 @@
 //! The whole state on its way to a member that lacks too much of the log: in pieces, each of which is asked
 //! for.
 //!
-//! The sender holds a view of its store, which does not change, and answers a [`Want`] with the [`Part`] that
+//! The sender holds a view of its store, which does not change, and answers a [`PartRequest`] with the [`Part`] that
 //! begins there. So it keeps nothing about those who ask, a piece may be asked for twice, and a slow receiver
 //! holds up nobody. The receiver ([`Incoming`]) takes pieces in order and hands them to its store, which
 //! keeps them beside the old state. It is all there when the store comes to the same [`Sum`] that the sender
@@ -55,7 +55,7 @@ pub struct Offer {
 
 /// A place in a state: this byte of this key's value. If there is no such key, the beginning of the next one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct StateCursor {
     /// The key.
     pub key: String,
     /// The byte.
@@ -64,52 +64,52 @@ pub struct Place {
 
 /// The wish for the piece that begins at a place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Want {
+pub struct PartRequest {
     /// From [`Offer`].
     pub transfer: u64,
     /// Its beginning.
-    pub from: Place,
+    pub from: StateCursor,
 }
 
 /// A piece of a state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Part {
-    /// The [`Want`] that it answers.
-    pub of: Want,
-    /// Keys and values in order. The first value lacks its beginning when [`Want::from`] is within it, the
+    /// The [`PartRequest`] that it answers.
+    pub of: PartRequest,
+    /// Keys and values in order. The first value lacks its beginning when [`PartRequest::from`] is within it, the
     /// last one lacks its end when `next` is.
     pub records: Vec<(String, Bytes)>,
     /// Where the next piece begins. `None`: this is the last one.
-    pub next: Option<Place>,
+    pub next: Option<StateCursor>,
 }
 
 /// Fills a [`Part`].
 #[derive(Debug)]
 pub struct Packer {
     part: Part,
-    room: usize,
+    capacity: usize,
 }
 
 impl Packer {
-    /// A piece of about `room` bytes, one at least.
-    pub fn new(of: Want, room: usize) -> Packer {
-        Packer { part: Part { of, ..Part::default() }, room: room.max(1) }
+    /// A piece of about `capacity` bytes, one at least.
+    pub fn new(of: PartRequest, capacity: usize) -> Packer {
+        Packer { part: Part { of, ..Part::default() }, capacity: capacity.max(1) }
     }
-    /// Adds the next record of the view, from the key of [`Want::from`] on. False when the piece is full.
+    /// Adds the next record of the view, from the key of [`PartRequest::from`] on. False when the piece is full.
     pub fn add(&mut self, key: &str, value: &[u8]) -> bool {
-        let place = |at: usize| Some(Place { key: key.to_owned(), at: at as u64 });
-        if self.room == 0 {
-            self.part.next = place(0);
+        let cursor = |at: usize| Some(StateCursor { key: key.to_owned(), at: at as u64 });
+        if self.capacity == 0 {
+            self.part.next = cursor(0);
             return false;
         }
         let from = &self.part.of.from;
         let is_rest = self.part.records.is_empty() && from.key == key;
         let begin = if is_rest { value.len().min(usize::try_from(from.at).unwrap_or(usize::MAX)) } else { 0 };
-        let end = value.len().min(begin.saturating_add(self.room));
-        self.room = self.room.saturating_sub(end - begin + key.len() + RECORD_BYTES);
+        let end = value.len().min(begin.saturating_add(self.capacity));
+        self.capacity = self.capacity.saturating_sub(end - begin + key.len() + RECORD_BYTES);
         self.part.records.push((key.to_owned(), Bytes::copy_from_slice(&value[begin..end])));
         if end < value.len() {
-            self.part.next = place(end);
+            self.part.next = cursor(end);
         }
         end == value.len()
     }
@@ -141,18 +141,18 @@ pub(crate) struct Incoming {
     pub offer: Offer,
     /// Last entry of the log that the state holds.
     pub index: u64,
-    next: Option<Place>,
+    next: Option<StateCursor>,
     /// The beginning of a value whose rest is in the next piece.
     cut: Vec<u8>,
     came: Sum,
-    asked: bool,
+    requested: bool,
     unwritten: usize,
 }
 
 impl Incoming {
     /// Nothing has come yet.
     pub fn new(from: NodeId, index: u64, offer: Offer) -> Incoming {
-        let next = Some(Place::default());
+        let next = Some(StateCursor::default());
         Incoming {
             from,
             offer,
@@ -160,19 +160,19 @@ impl Incoming {
             next,
             cut: Vec::new(),
             came: Sum::default(),
-            asked: false,
+            requested: false,
             unwritten: 0,
         }
     }
     /// The wish for the next piece, if it is time for it.
-    pub fn want(&mut self) -> Option<Want> {
-        let from = self.next.as_ref().filter(|_| !self.asked && self.unwritten < UNWRITTEN_MAX)?;
-        self.asked = true;
-        Some(Want { transfer: self.offer.transfer, from: from.clone() })
+    pub fn want(&mut self) -> Option<PartRequest> {
+        let from = self.next.as_ref().filter(|_| !self.requested && self.unwritten < UNWRITTEN_MAX)?;
+        self.requested = true;
+        Some(PartRequest { transfer: self.offer.transfer, from: from.clone() })
     }
     /// A wish or its answer may be lost.
-    pub fn ask_again(&mut self) {
-        self.asked = false;
+    pub fn request_again(&mut self) {
+        self.requested = false;
     }
     /// A piece is on the disk.
     pub fn written(&mut self) {
@@ -181,7 +181,7 @@ impl Incoming {
     /// A piece came. Gives what it brings; nothing when it is not the one that is due. An error says what no
     /// correct member sends.
     pub fn take(&mut self, part: Part) -> Result<Option<Stage>, &'static str> {
-        let Part { of: Want { transfer, from }, mut records, next } = part;
+        let Part { of: PartRequest { transfer, from }, mut records, next } = part;
         if transfer != self.offer.transfer || self.next.as_ref() != Some(&from) {
             return Ok(None);
         }
@@ -211,10 +211,10 @@ impl Incoming {
             let Some((_, value)) = cut else { return Err("piece of a state with a gap in a value") };
             self.cut = value.into();
         }
-        (self.asked, self.unwritten) = (false, self.unwritten + 1);
+        (self.requested, self.unwritten) = (false, self.unwritten + 1);
         let last = next.is_none();
         self.next = next;
-        Ok(Some(Stage { transfer, first: from == Place::default(), records, last }))
+        Ok(Some(Stage { transfer, first: from == StateCursor::default(), records, last }))
     }
 }
 
@@ -236,19 +236,19 @@ impl Decode for Offer {
     }
 }
 
-impl Encode for Place {
+impl Encode for StateCursor {
     fn encode(&self, e: &mut Encoder) {
         e.put(&self.key);
         e.u64(self.at);
     }
 }
-impl Decode for Place {
+impl Decode for StateCursor {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        Ok(Place { key: d.get()?, at: d.u64()? })
+        Ok(StateCursor { key: d.get()?, at: d.u64()? })
     }
 }
 
-impl Encode for Want {
+impl Encode for PartRequest {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
             e.u64(self.transfer);
@@ -256,10 +256,10 @@ impl Encode for Want {
         });
     }
 }
-impl Decode for Want {
+impl Decode for PartRequest {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("wanted piece of a state", 1)?;
-        Ok(Want { transfer: d.u64()?, from: d.get()? })
+        Ok(PartRequest { transfer: d.u64()?, from: d.get()? })
     }
 }
 
@@ -307,8 +307,8 @@ mod tests {
             .map(|n| (format!("k/{n:02}"), vec![of.wrapping_add(n as u8); n * 7 % 90].into()))
             .collect()
     }
-    fn answer(state: &State, want: Want, room: usize) -> Part {
-        let mut p = Packer::new(want.clone(), room);
+    fn answer(state: &State, want: PartRequest, capacity: usize) -> Part {
+        let mut p = Packer::new(want.clone(), capacity);
         let _ = state.range(want.from.key..).all(|(k, v)| p.add(k, v));
         p.finish()
     }
@@ -326,17 +326,17 @@ mod tests {
 
     #[test]
     fn a_state_arrives_whole_whatever_the_size_of_the_pieces() {
-        for room in (1..200).chain([10_000]) {
+        for capacity in (1..200).chain([10_000]) {
             for s in [state(1), State::new()] {
                 let (mut i, mut staged) = (incoming(&s, 7), State::new());
                 let mut last = false;
                 while !last {
                     let want = i.want().expect("it is not all there");
                     assert_eq!(i.want(), None, "one at a time");
-                    last = store(&mut staged, i.take(answer(&s, want, room)).unwrap().unwrap());
+                    last = store(&mut staged, i.take(answer(&s, want, capacity)).unwrap().unwrap());
                     i.written();
                 }
-                assert_eq!((&staged, i.want()), (&s, None), "pieces of {room} bytes");
+                assert_eq!((&staged, i.want()), (&s, None), "pieces of {capacity} bytes");
                 assert_eq!(sum(&staged), i.offer.sum);
             }
         }
@@ -353,10 +353,10 @@ mod tests {
             for old in &before {
                 assert_eq!(i.take(old.clone()), Ok(None));
             }
-            let strange = Want { transfer: 8, ..want.clone() };
+            let strange = PartRequest { transfer: 8, ..want.clone() };
             assert_eq!(i.take(answer(&other, strange, 50)), Ok(None));
             // A lost wish is repeated, and both answers come.
-            i.ask_again();
+            i.request_again();
             assert_eq!(i.want().as_ref(), Some(&want));
             let part = answer(&s, want, 50);
             last = store(&mut staged, i.take(part.clone()).unwrap().unwrap());
@@ -383,7 +383,7 @@ mod tests {
     #[test]
     fn a_sender_that_says_anything_is_found_out_and_nothing_grows_beyond_the_offer() {
         let s = state(1);
-        let place = |key: &str, at| Some(Place { key: key.to_owned(), at });
+        let cursor = |key: &str, at| Some(StateCursor { key: key.to_owned(), at });
         // The second piece begins within a value.
         let begun = || {
             let mut i = incoming(&s, 7);
@@ -404,10 +404,10 @@ mod tests {
             Part { records: vec![], ..good.clone() },
             Part { records: vec![rest.clone(), ("x".into(), big)], ..good.clone() },
             Part { records: [vec![rest.clone()], many].concat(), ..good.clone() },
-            Part { next: place("a", 0), ..good.clone() },
+            Part { next: cursor("a", 0), ..good.clone() },
             Part { next: Some(good.of.from.clone()), ..good.clone() },
-            Part { next: place("zz", 5), ..good.clone() },
-            Part { next: place(&rest.0, 1 << 40), ..good.clone() },
+            Part { next: cursor("zz", 5), ..good.clone() },
+            Part { next: cursor(&rest.0, 1 << 40), ..good.clone() },
         ] {
             let (mut i, _) = begun();
             assert!(i.take(bad.clone()).is_err(), "{bad:?}");

@@ -10,7 +10,7 @@
 //! ([`member_messages!`](crate::member_messages)) have kinds from `0x4110` to `0x41ff`; three of the
 //! monitors' are older and lie between these.
 
-use crate::transfer::{Part, Want};
+use crate::transfer::{Part, PartRequest};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use messages::{Message, MsgHeader, Payload};
@@ -313,7 +313,7 @@ member_messages! {
     Join = 0x4105, "member_join";
     Gone = 0x4107, "member_gone";
     Standing = 0x410a, "member_standing";
-    Want = 0x410b, "member_want";
+    PartRequest = 0x410b, "member_want";
     Part = 0x410c, "member_part";
     Retired = 0x410f, "member_retired";
 }
@@ -367,7 +367,7 @@ pub fn fuzz<C: Encode + Decode + core::fmt::Debug>(m: &Message) {
     let _ = m.decode::<Gone>();
     let _ = m.decode::<Standing>();
     let _ = m.decode::<Piece>();
-    let _ = m.decode::<Want>();
+    let _ = m.decode::<PartRequest>();
     let _ = m.decode::<Part>();
     if let Ok(f) = m.decode::<Forward<C>>() {
         let again = Message::new(&f, Features::ALL).decode::<Forward<C>>().expect("what was encoded decodes");
@@ -382,7 +382,7 @@ pub fn fuzz<C: Encode + Decode + core::fmt::Debug>(m: &Message) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::Place;
+    use crate::transfer::StateCursor;
 
     fn whole_or_nothing<P: Payload + core::fmt::Debug>(p: &P) {
         let m = Message::new(p, Features::ALL);
@@ -407,9 +407,9 @@ mod tests {
         whole_or_nothing(&Standing { out: true });
         whole_or_nothing(&Hello { name: "a".into(), node: 9, ..Hello::default() });
         whole_or_nothing(&Join { name: "a".into(), node: 9, addrs: AddrVec::default() });
-        let want = Want { transfer: 4, from: Place { key: "a/b".into(), at: 5 } };
+        let want = PartRequest { transfer: 4, from: StateCursor { key: "a/b".into(), at: 5 } };
         whole_or_nothing(&want);
-        let next = Some(Place { key: "c".into(), at: 6 });
+        let next = Some(StateCursor { key: "c".into(), at: 6 });
         let records = vec![("a/b".into(), Bytes::from_static(b"value")), ("c".into(), Bytes::new())];
         whole_or_nothing(&Part { of: want, records, next });
         whole_or_nothing(&Piece { id: 1, offset: 2, total: 3, data: Bytes::from_static(b"x") });

@@ -58,18 +58,18 @@ impl<M: Mount> Client<M> {
         if stat.inline_version != INLINE_NONE {
             return Err(Errno::EOPNOTSUPP);
         }
-        let place = stat.layout.locate(offset);
-        let length = place.len.min(max).min(stat.size.saturating_sub(offset));
+        let extent = stat.layout.locate(offset);
+        let length = extent.len.min(max).min(stat.size.saturating_sub(offset));
         if length == 0 {
             return Ok((0, Bytes::new()));
         }
-        let mut op = OsdOp::read(place.offset, length);
+        let mut op = OsdOp::read(extent.offset, length);
         if stat.truncate_seq > 1 {
             // The MDS may not have cut the object yet.
-            let truncate_size = stat.layout.object_len(place.object, stat.truncate_size);
+            let truncate_size = stat.layout.object_len(extent.object, stat.truncate_size);
             op.set_extent(Extent { truncate_size, truncate_seq: stat.truncate_seq, ..op.extent() });
         }
-        let (pool, name) = (self.pool(&stat.layout).at(stat.snap), stat.ino.object(place.object));
+        let (pool, name) = (self.pool(&stat.layout).at(stat.snap), stat.ino.object(extent.object));
         match pool.operate(name, rados_core::Op::read().with(op)).await {
             Ok(answer) if answer.output(0).len() as u64 > length => Err(Errno::EIO),
             Ok(answer) => Ok((length, answer.output(0))),
@@ -117,10 +117,10 @@ impl<M: Mount> Client<M> {
             WhenFull::Force => OsdFlags::FULL_FORCE,
         };
         while !bytes.is_empty() {
-            let place = stat.layout.locate(offset);
-            let part = bytes.split_to(bytes.len().min(place.len as usize));
+            let extent = stat.layout.locate(offset);
+            let part = bytes.split_to(bytes.len().min(extent.len as usize));
             offset += part.len() as u64;
-            pool.write(stat.ino.object(place.object), place.offset, part).await?;
+            pool.write(stat.ino.object(extent.object), extent.offset, part).await?;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::names::{self, BASE, SubvolumeId, is_plain};
 use crate::pools::mon_command;
 use crate::subvolume::{Subvolume, allowing};
 use crate::volume::Volume;
-use command::Ask;
+use command::CommandRequest;
 use command::print::python;
 use fs_client::{Mount, Node, WhenFull};
 use serde_json::{Map, Value, json};
@@ -114,11 +114,11 @@ impl<M: Mount> Volume<M> {
     }
 
     /// Returns the user's key if the command names a tenant.
-    pub(crate) async fn authorize(&self, subvolume: &Subvolume, ask: &Ask) -> Result<String> {
+    pub(crate) async fn authorize(&self, subvolume: &Subvolume, request: &CommandRequest) -> Result<String> {
         let (user, tenant) =
-            (command::need(ask, "auth_id")?, ask.str("tenant_id").filter(|id| !id.is_empty()));
+            (command::need(request, "auth_id")?, request.str("tenant_id").filter(|id| !id.is_empty()));
         names::check("auth ID", &user)?;
-        let level = ask.str("access_level").unwrap_or_else(|| "rw".to_owned());
+        let level = request.str("access_level").unwrap_or_else(|| "rw".to_owned());
         if level != "r" && level != "rw" {
             return fail(Errno::EINVAL, format!("invalid access level '{level}': it must be 'r' or 'rw'"));
         }
@@ -127,7 +127,7 @@ impl<M: Mount> Volume<M> {
         let existing = self.user(&entity).await?.map(|(_, caps)| caps);
         let (base, mut of_user, mut of_subvolume) = self.load_records(subvolume, &user).await?;
         match of_user.members.get("tenant_id") {
-            None if existing.is_some() && !ask.flag("allow_existing_id") => {
+            None if existing.is_some() && !request.flag("allow_existing_id") => {
                 let text =
                     format!("auth ID: {user} exists and not created by mgr plugin. Not allowed to modify");
                 return fail(Errno::EPERM, text);
@@ -163,8 +163,8 @@ impl<M: Mount> Volume<M> {
         Ok(key.map(|(key, _)| key).unwrap_or_default())
     }
 
-    pub(crate) async fn deauthorize(&self, subvolume: &Subvolume, ask: &Ask) -> Result<()> {
-        let user = command::need(ask, "auth_id")?;
+    pub(crate) async fn deauthorize(&self, subvolume: &Subvolume, request: &CommandRequest) -> Result<()> {
+        let user = command::need(request, "auth_id")?;
         names::check("auth ID", &user)?;
         let _guard = self.locks.lock([Key::User(user.clone())]).await;
         let (base, mut of_user, mut of_subvolume) = self.load_records(subvolume, &user).await?;
@@ -197,10 +197,10 @@ impl<M: Mount> Volume<M> {
     }
 
     /// Ends the sessions of a user that have mounted the subvolume.
-    pub(crate) async fn evict(&self, id: &SubvolumeId, ask: &Ask) -> Result<()> {
+    pub(crate) async fn evict(&self, id: &SubvolumeId, request: &CommandRequest) -> Result<()> {
         // Without the lock: its holder may be waiting for the very client.
         let subvolume = allowing(self.read(id).await?, id, "evict")?;
-        let user = command::need(ask, "auth_id")?;
+        let user = command::need(request, "auth_id")?;
         // An empty name would match every user.
         names::check("auth ID", &user)?;
         let filters = [format!("auth_name={user}"), format!("client_metadata.root={}", subvolume.path())];

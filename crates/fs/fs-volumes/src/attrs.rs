@@ -3,7 +3,7 @@
 use crate::failure::{FsResult, Result, fail};
 use crate::names::{BASE, GroupId};
 use crate::volume::Volume;
-use command::Ask;
+use command::CommandRequest;
 use fs_client::{Mount, Node};
 use fs_types::client::{SetattrArgs, SetattrMask};
 use fs_types::{Layout, Mode};
@@ -34,14 +34,14 @@ pub(crate) struct Attrs {
 
 impl Attrs {
     /// The arguments of a `create`.
-    pub fn of(ask: &Ask) -> Result<Attrs> {
-        let mode = ask.str("mode").unwrap_or_else(|| "755".to_owned());
+    pub fn of(request: &CommandRequest) -> Result<Attrs> {
+        let mode = request.str("mode").unwrap_or_else(|| "755".to_owned());
         let Ok(permissions) = u32::from_str_radix(mode.trim().trim_start_matches("0o"), 8) else {
             return fail(Errno::EINVAL, format!("Invalid mode '{mode}'"));
         };
         let id = |name: &str| {
             let invalid = |_| (Errno::EINVAL, format!("invalid {}", name.to_uppercase()));
-            ask.str(name).map(|text| text.parse().map_err(invalid)).transpose()
+            request.str(name).map(|text| text.parse().map_err(invalid)).transpose()
         };
         let size = |text: String| {
             let size = text.parse().ok().filter(|size| *size >= 0);
@@ -51,9 +51,9 @@ impl Attrs {
             uid: id("uid")?,
             gid: id("gid")?,
             permissions,
-            pool: ask.str("pool_layout").filter(|pool| !pool.is_empty()),
+            pool: request.str("pool_layout").filter(|pool| !pool.is_empty()),
             namespace: None,
-            quota: ask.str("size").map(size).transpose()?,
+            quota: request.str("size").map(size).transpose()?,
         })
     }
 }
@@ -155,9 +155,9 @@ impl<M: Mount> Volume<M> {
         }))
     }
 
-    pub(crate) async fn resize(&self, dir: &Node, ask: &Ask, owner: Owner) -> Result<Value> {
+    pub(crate) async fn resize(&self, dir: &Node, request: &CommandRequest, owner: Owner) -> Result<Value> {
         let kind = if owner == Owner::Group { "subvolume group" } else { "subvolume" };
-        let text = command::need(ask, "new_size")?.to_lowercase();
+        let text = command::need(request, "new_size")?.to_lowercase();
         let size = match text.trim().parse::<i64>() {
             Ok(..=0) => return fail(Errno::EINVAL, format!("Invalid {kind} size")),
             Ok(size) => size,
@@ -166,7 +166,7 @@ impl<M: Mount> Volume<M> {
         };
         let stat = self.fs.stat(dir).await.during("stat")?.stat;
         let used = stat.rstat.rbytes;
-        if size > 0 && size < used && ask.flag("no_shrink") {
+        if size > 0 && size < used && request.flag("no_shrink") {
             let why = format!("The new size '{size}' would be lesser than the current used size '{used}'");
             return fail(Errno::EINVAL, format!("Can't resize the {kind}. {why}"));
         }
@@ -177,9 +177,9 @@ impl<M: Mount> Volume<M> {
         Ok(json!([{"bytes_used": used}, {"bytes_quota": size}, {"bytes_pcent": percent(used, size)}]))
     }
 
-    pub(crate) async fn pin(&self, dir: &Node, ask: &Ask) -> Result<Value> {
-        let setting = command::need(ask, "pin_setting")?;
-        let (name, value) = match (ask.text("pin_type").as_str(), setting.to_lowercase().as_str()) {
+    pub(crate) async fn pin(&self, dir: &Node, request: &CommandRequest) -> Result<Value> {
+        let setting = command::need(request, "pin_setting")?;
+        let (name, value) = match (request.text("pin_type").as_str(), setting.to_lowercase().as_str()) {
             ("export", rank) => ("ceph.dir.pin", rank.parse::<i32>().ok().map(|rank| rank.to_string())),
             ("random", part) => {
                 ("ceph.dir.pin.random", part.parse::<f64>().ok().map(|part| part.to_string()))
@@ -198,15 +198,15 @@ impl<M: Mount> Volume<M> {
     }
 
     /// Bytes that the quotas of a group and above it still allow. Clients enforce quotas, and so must we.
-    pub(crate) async fn room(&self, group: &GroupId) -> Result<i64> {
-        let mut room = i64::MAX;
+    pub(crate) async fn quota_left(&self, group: &GroupId) -> Result<i64> {
+        let mut quota_left = i64::MAX;
         for path in [&group.path(), BASE, "/"] {
             if let Some(dir) = self.find_dir(path).await?.filter(|dir| dir.stat.quota.max_bytes > 0) {
                 let stat = self.fs.stat(&dir).await.during("stat")?.stat;
-                room = room.min(stat.quota.max_bytes.saturating_sub(stat.rstat.rbytes));
+                quota_left = quota_left.min(stat.quota.max_bytes.saturating_sub(stat.rstat.rbytes));
             }
         }
-        Ok(room)
+        Ok(quota_left)
     }
 }
 

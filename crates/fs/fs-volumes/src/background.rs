@@ -57,8 +57,8 @@ impl<M: Mount> Volume<M> {
 
     async fn scan(self: &Rc<Self>) -> Result<()> {
         let is_new = |kind, entry: &str| !self.jobs.all.borrow().contains_key(&(kind, entry.to_owned()));
-        let room = |kind, limit: usize| limit.saturating_sub(self.jobs.running(kind));
-        let clones = room(Kind::Clone, self.settings.get().max_concurrent_clones);
+        let quota_left = |kind, limit: usize| limit.saturating_sub(self.jobs.running(kind));
+        let clones = quota_left(Kind::Clone, self.settings.get().max_concurrent_clones);
         if clones > 0 {
             let entries = self.clone_index().await?.into_iter().map(|(entry, _)| entry);
             entries
@@ -67,8 +67,9 @@ impl<M: Mount> Volume<M> {
                 .for_each(|entry| self.start(Kind::Clone, entry));
         }
         if let Some(trash) = self.find_dir(TRASH).await? {
-            let entries =
-                self.names(&trash, room(Kind::Purge, PURGES_AT_ONCE), |entry, _| is_new(Kind::Purge, entry));
+            let entries = self.names(&trash, quota_left(Kind::Purge, PURGES_AT_ONCE), |entry, _| {
+                is_new(Kind::Purge, entry)
+            });
             entries.await?.into_iter().for_each(|entry| self.start(Kind::Purge, entry));
         }
         Ok(())

@@ -13,7 +13,7 @@ use crate::snapshots::CLONE_SNAPS;
 use crate::subvolume::{State, Subvolume};
 use crate::subvolumes::{CLONE_FAILURE, Plan, SOURCE};
 use crate::volume::{Volume, link_target};
-use command::Ask;
+use command::CommandRequest;
 use fs_client::{Mount, Node, WhenFull};
 use rados_core::Rados;
 use serde_json::{Value, json};
@@ -50,9 +50,10 @@ pub(crate) fn status(clone: &Subvolume) -> Value {
 
 impl<M: Mount> Volume<M> {
     /// Makes a pending clone.
-    pub(crate) async fn create_clone(&self, source_id: &SubvolumeId, ask: &Ask) -> Result<()> {
-        let snapshot = command::need(ask, "snap_name")?;
-        let id = SubvolumeId::new(ask.str("target_group_name"), command::need(ask, "target_sub_name")?)?;
+    pub(crate) async fn create_clone(&self, source_id: &SubvolumeId, request: &CommandRequest) -> Result<()> {
+        let snapshot = command::need(request, "snap_name")?;
+        let id =
+            SubvolumeId::new(request.str("target_group_name"), command::need(request, "target_sub_name")?)?;
         let (staging, entry) = (self.new_uuid(), self.new_uuid());
         let keys = [Key::Trash(staging.clone()), Key::Path(source_id.path()), Key::Path(id.path())];
         let _guard = self.locks.lock(keys).await;
@@ -65,7 +66,7 @@ impl<M: Mount> Volume<M> {
         }
         // Its quota comes last: quotas are not exact, and the source may hold more.
         let mut attrs = Attrs { uid: Some(stat.uid), gid: Some(stat.gid), ..Attrs::default() };
-        (attrs.permissions, attrs.pool) = (stat.mode.permissions(), ask.str("pool_layout"));
+        (attrs.permissions, attrs.pool) = (stat.mode.permissions(), request.str("pool_layout"));
         if attrs.pool.is_none() && stat.layout.is_set() {
             (attrs.pool, attrs.namespace) =
                 (Some(self.pool_name(&stat.layout).await?), namespace_of(&stat.layout));
@@ -204,12 +205,12 @@ impl<M: Mount> Volume<M> {
             }
         };
         report(0.0);
-        let room = Cell::new(self.room(&clone.id.group).await?);
+        let quota_left = Cell::new(self.quota_left(&clone.id.group).await?);
         let copy = TreeCopy {
             fs: &self.fs,
             is_canceled: &job.is_canceled,
             progress: &progress,
-            room,
+            quota_left,
             state: CopyState::default(),
         };
         match copy.run(source, target.clone()).await {

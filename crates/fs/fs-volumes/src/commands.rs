@@ -9,7 +9,7 @@ use crate::snapshots::metadata_section;
 use crate::subvolume::USER_METADATA;
 use crate::volume::Volume;
 use command::print::python_indented;
-use command::{Answer, Ask, need};
+use command::{Answer, CommandRequest, need};
 use fs_client::Mount;
 use serde_json::{Value, json};
 use std::rc::Rc;
@@ -68,25 +68,25 @@ fn existence(kind: &str, names: &[String]) -> Answer {
     line(format!("{}{kind} exists", if names.is_empty() { "no " } else { "" }))
 }
 
-fn unknown(ask: &Ask) -> Answer {
-    fail(Errno::EINVAL, format!("No handler found for '{}'", ask.prefix))
+fn unknown(request: &CommandRequest) -> Answer {
+    fail(Errno::EINVAL, format!("No handler found for '{}'", request.prefix))
 }
 
 impl<M: Mount> Volume<M> {
     /// Carries out a command whose sender has the right to. `mon_addrs` are for the outputs of `info`.
-    pub async fn run(self: &Rc<Self>, ask: &Ask, mon_addrs: &[String]) -> Answer {
-        let words = ask.prefix.strip_prefix("fs ").unwrap_or_default();
+    pub async fn run(self: &Rc<Self>, request: &CommandRequest, mon_addrs: &[String]) -> Answer {
+        let words = request.prefix.strip_prefix("fs ").unwrap_or_default();
         let answer = match words.split_once(' ') {
             Some(("volume", "info")) => self.volume_info(mon_addrs).await.and_then(indented),
-            Some(("subvolumegroup", verb)) => self.run_on_group(verb, ask, mon_addrs).await,
-            _ => self.run_on_subvolume(words, ask, mon_addrs).await,
+            Some(("subvolumegroup", verb)) => self.run_on_group(verb, request, mon_addrs).await,
+            _ => self.run_on_subvolume(words, request, mon_addrs).await,
         };
         if LEAVE_WORK.contains(&words) {
             self.wake();
         }
         match answer {
-            Err((Errno::ENOENT, _)) if words.ends_with(" rm") && ask.flag("force") => nothing(()),
-            Err((Errno::EAGAIN, why)) if words == "subvolume rm" && !ask.flag("force") => {
+            Err((Errno::ENOENT, _)) if words.ends_with(" rm") && request.flag("force") => nothing(()),
+            Err((Errno::EAGAIN, why)) if words == "subvolume rm" && !request.flag("force") => {
                 fail(Errno::EAGAIN, why + " (use --force to override)")
             }
             answer => answer,
@@ -106,19 +106,19 @@ impl<M: Mount> Volume<M> {
         Ok(info)
     }
 
-    async fn run_on_group(&self, verb: &str, ask: &Ask, mon_addrs: &[String]) -> Answer {
+    async fn run_on_group(&self, verb: &str, request: &CommandRequest, mon_addrs: &[String]) -> Answer {
         match verb {
             "ls" => return name_list(self.list_groups(usize::MAX).await?),
             "exist" => return existence("subvolumegroup", &self.list_groups(1).await?),
             _ => {}
         }
-        let group = GroupId::new(Some(need(ask, "group_name")?))?;
+        let group = GroupId::new(Some(need(request, "group_name")?))?;
         if group.0.is_none() {
             return fail(Errno::EINVAL, "subvolume group name '' is invalid");
         }
         let _guard = self.locks.lock([Key::Path(group.path())]).await;
         match verb {
-            "create" => return self.create_group(&group, Attrs::of(ask)?).await.and_then(nothing),
+            "create" => return self.create_group(&group, Attrs::of(request)?).await.and_then(nothing),
             "rm" => return self.remove_group(&group).await.and_then(nothing),
             _ => {}
         }
@@ -126,60 +126,68 @@ impl<M: Mount> Volume<M> {
         match verb {
             "getpath" => line(group.path()),
             "info" => indented(self.describe(&dir, mon_addrs).await?),
-            "resize" => indented(self.resize(&dir, ask, Owner::Group).await?),
-            "pin" => indented(self.pin(&dir, ask).await?),
+            "resize" => indented(self.resize(&dir, request, Owner::Group).await?),
+            "pin" => indented(self.pin(&dir, request).await?),
             "snapshot ls" => name_list(self.snapshots(&dir).await?),
-            "snapshot rm" => self.remove_snapshot_of(&dir, &need(ask, "snap_name")?).await.and_then(nothing),
+            "snapshot rm" => {
+                self.remove_snapshot_of(&dir, &need(request, "snap_name")?).await.and_then(nothing)
+            }
             "snapshot create" => fail(Errno::ENOSYS, "subvolume group snapshots are not supported"),
-            _ => unknown(ask),
+            _ => unknown(request),
         }
     }
 
-    async fn run_on_subvolume(&self, words: &str, ask: &Ask, mon_addrs: &[String]) -> Answer {
-        let group = || GroupId::new(ask.str("group_name"));
+    async fn run_on_subvolume(&self, words: &str, request: &CommandRequest, mon_addrs: &[String]) -> Answer {
+        let group = || GroupId::new(request.str("group_name"));
         let name = if words.starts_with("clone ") { "clone_name" } else { "sub_name" };
-        let id = || SubvolumeId::new(ask.str("group_name"), need(ask, name)?);
+        let id = || SubvolumeId::new(request.str("group_name"), need(request, name)?);
         match words {
             "subvolume ls" => name_list(self.list_subvolumes(&group()?, usize::MAX).await?),
             "subvolume exist" => match self.list_subvolumes(&group()?, 1).await {
                 Err((Errno::ENOENT, _)) => existence("subvolume", &[]),
                 names => existence("subvolume", &names?),
             },
-            "subvolume create" => self.create_subvolume(&id()?, ask).await.and_then(nothing),
-            "subvolume snapshot clone" => self.create_clone(&id()?, ask).await.and_then(nothing),
-            "subvolume evict" => self.evict(&id()?, ask).await.and_then(nothing),
+            "subvolume create" => self.create_subvolume(&id()?, request).await.and_then(nothing),
+            "subvolume snapshot clone" => self.create_clone(&id()?, request).await.and_then(nothing),
+            "subvolume evict" => self.evict(&id()?, request).await.and_then(nothing),
             "clone cancel" => self.cancel_clone(&id()?).await.and_then(nothing),
             _ => match OPERATIONS.iter().find(|(known, _)| *known == words) {
-                Some((_, "rm")) if ask.flag("force") => {
-                    self.operate(&id()?, "rm-force", ask, mon_addrs).await
+                Some((_, "rm")) if request.flag("force") => {
+                    self.operate(&id()?, "rm-force", request, mon_addrs).await
                 }
-                Some((_, operation)) => self.operate(&id()?, operation, ask, mon_addrs).await,
-                None => unknown(ask),
+                Some((_, operation)) => self.operate(&id()?, operation, request, mon_addrs).await,
+                None => unknown(request),
             },
         }
     }
 
-    async fn operate(&self, id: &SubvolumeId, operation: &str, ask: &Ask, mon_addrs: &[String]) -> Answer {
+    async fn operate(
+        &self,
+        id: &SubvolumeId,
+        operation: &str,
+        request: &CommandRequest,
+        mon_addrs: &[String],
+    ) -> Answer {
         let _guard = self.locks.lock([Key::Path(id.path())]).await;
         let subvolume = self.open(id, operation).await?;
-        let snapshot = || need(ask, "snap_name");
+        let snapshot = || need(request, "snap_name");
         if let Some(verb) = operation.strip_prefix("user-metadata-") {
-            return line(self.metadata(subvolume, USER_METADATA, verb, ask).await?);
+            return line(self.metadata(subvolume, USER_METADATA, verb, request).await?);
         }
         if let Some(verb) = operation.strip_prefix("snap-metadata-") {
             self.open_snapshot(subvolume.snapshot_dir()?, &snapshot()?).await?;
-            return line(self.metadata(subvolume, &metadata_section(&snapshot()?), verb, ask).await?);
+            return line(self.metadata(subvolume, &metadata_section(&snapshot()?), verb, request).await?);
         }
         match operation {
             "getpath" => line(subvolume.path()),
             "info" => indented(self.subvolume_info(&subvolume, mon_addrs).await?),
-            "resize" => indented(self.resize(subvolume.data()?, ask, Owner::Subvolume).await?),
-            "pin" => indented(self.pin(&subvolume.base, ask).await?),
+            "resize" => indented(self.resize(subvolume.data()?, request, Owner::Subvolume).await?),
+            "pin" => indented(self.pin(&subvolume.base, request).await?),
             "rm" | "rm-force" => {
-                self.remove_subvolume(subvolume, ask.flag("retain_snapshots")).await.and_then(nothing)
+                self.remove_subvolume(subvolume, request.flag("retain_snapshots")).await.and_then(nothing)
             }
-            "allow-access" => line(self.authorize(&subvolume, ask).await?),
-            "deny-access" => self.deauthorize(&subvolume, ask).await.and_then(nothing),
+            "allow-access" => line(self.authorize(&subvolume, request).await?),
+            "deny-access" => self.deauthorize(&subvolume, request).await.and_then(nothing),
             "auth-list" => indented(self.authorized_list(&subvolume).await?),
             "snap-create" => self.create_snapshot(subvolume, &snapshot()?).await.and_then(nothing),
             "snap-rm" => self.remove_snapshot(subvolume, &snapshot()?).await.and_then(nothing),
@@ -190,7 +198,7 @@ impl<M: Mount> Volume<M> {
                 operation.trim_start_matches("snap-")
             )),
             "clone-status" => line(format!("{:#}", clones::status(&subvolume))),
-            _ => unknown(ask),
+            _ => unknown(request),
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct TreeCopy<'a, M> {
     /// Is told the bytes that are done.
     pub progress: &'a dyn Fn(u64),
     /// Bytes that quotas still allow.
-    pub room: Cell<i64>,
+    pub quota_left: Cell<i64>,
     pub state: CopyState,
 }
 
@@ -103,7 +103,7 @@ impl<M: Mount> TreeCopy<'_, M> {
                     return Ok(());
                 } else {
                     self.fs.unlink(dir, name).await?;
-                    self.room.set(self.room.get().saturating_add_unsigned(found.stat.size));
+                    self.quota_left.set(self.quota_left.get().saturating_add_unsigned(found.stat.size));
                     self.make(&source, dir, name).await?
                 }
             }
@@ -147,8 +147,8 @@ impl<M: Mount> TreeCopy<'_, M> {
 
     async fn copy_data(&self, source: &Node, target: &Node) -> Result<(), Errno> {
         let size = source.stat.size;
-        self.room.set(self.room.get().saturating_sub_unsigned(size));
-        if self.room.get() < 0 {
+        self.quota_left.set(self.quota_left.get().saturating_sub_unsigned(size));
+        if self.quota_left.get() < 0 {
             return Err(Errno::EDQUOT);
         }
         let file = self.fs.allocate(target, size, WhenFull::Fail).await?;

@@ -7,7 +7,7 @@ use crate::locks::Key;
 use crate::names::{self, BASE, LEGACY, SubvolumeId};
 use crate::subvolume::{GLOBAL, META, State, Subvolume, USER_METADATA, describe_data, legacy_file};
 use crate::volume::Volume;
-use command::Ask;
+use command::CommandRequest;
 use fs_client::{Mount, Node, WhenFull};
 use serde_json::{Value, json};
 use types::Errno;
@@ -29,9 +29,9 @@ pub(crate) struct Plan<'a> {
 
 impl<M: Mount> Volume<M> {
     /// Makes a subvolume, or gives one that exists these attributes.
-    pub(crate) async fn create_subvolume(&self, id: &SubvolumeId, ask: &Ask) -> Result<()> {
-        let mut attrs = Attrs::of(ask)?;
-        attrs.namespace = ask.flag("namespace_isolated").then(|| format!("fsvolumens_{}", id.name));
+    pub(crate) async fn create_subvolume(&self, id: &SubvolumeId, request: &CommandRequest) -> Result<()> {
+        let mut attrs = Attrs::of(request)?;
+        attrs.namespace = request.flag("namespace_isolated").then(|| format!("fsvolumens_{}", id.name));
         let staging = self.new_uuid();
         let _guard = self.locks.lock([Key::Trash(staging.clone()), Key::Path(id.path())]).await;
         match self.load(id).await? {
@@ -59,7 +59,7 @@ impl<M: Mount> Volume<M> {
             Some(_) => {}
             None => names::check_new("subvolume", &plan.id.name)?,
         }
-        if self.room(&plan.id.group).await? <= 0 {
+        if self.quota_left(&plan.id.group).await? <= 0 {
             return fail(Errno::EINVAL, "exception in subvolume metadata: Disk quota exceeded");
         }
         Ok(())
@@ -203,7 +203,7 @@ impl<M: Mount> Volume<M> {
         mut subvolume: Subvolume,
         section: &str,
         verb: &str,
-        ask: &Ask,
+        request: &CommandRequest,
     ) -> Result<String> {
         let meta: &mut Ini = &mut subvolume.meta;
         if verb == "ls" {
@@ -211,11 +211,11 @@ impl<M: Mount> Volume<M> {
                 meta.section(section).cloned().unwrap_or_default()
             )));
         }
-        let key = command::need(ask, "key_name")?;
+        let key = command::need(request, "key_name")?;
         let no_key = || (Errno::ENOENT, format!("key '{key}' does not exist."));
         match verb {
             "get" => return meta.get(section, &key).map(str::to_owned).ok_or_else(no_key),
-            "set" => meta.set(section, &key, command::need(ask, "value")?.trim()),
+            "set" => meta.set(section, &key, command::need(request, "value")?.trim()),
             _ if meta.section(section).is_none() && section == USER_METADATA => {
                 return fail(Errno::ENOENT, "subvolume metadata does not exist");
             }

@@ -1,7 +1,7 @@
 //! Admin commands about a rank, with the output of stock's: sessions, cache, journal, scrub and damage.
 
 use crate::{Rank, RankEffect};
-use command::{Answer, Ask, as_json, done, fail, need, need_int};
+use command::{Answer, CommandRequest, as_json, done, fail, need, need_int};
 use fs_types::{ClientId, Ino};
 use mds_store::{Damage, Miss, ScrubOptions, Store};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use types::{Errno, SnapId, Utime};
 
 /// A command that may have to wait for the rank's work. [`Running::poll`] has its answer.
 pub(crate) struct Running {
-    request: Ask,
+    request: CommandRequest,
     stage: Stage,
 }
 
@@ -20,7 +20,7 @@ enum Stage {
 }
 
 impl Running {
-    pub fn new(request: Ask) -> Running {
+    pub fn new(request: CommandRequest) -> Running {
         Running { request, stage: Stage::New }
     }
 
@@ -67,7 +67,7 @@ impl Running {
 type Refusal = (Errno, String);
 
 /// The commands that change nothing.
-fn query(rank: &Rank, request: &Ask) -> Option<Result<Value, Refusal>> {
+fn query(rank: &Rank, request: &CommandRequest) -> Option<Result<Value, Refusal>> {
     let store = rank.store();
     Some(Ok(match request.prefix.as_str() {
         "session ls" | "client ls" => {
@@ -103,7 +103,7 @@ fn damage_json(damage: &Damage) -> Value {
 
 fn evict(
     rank: &mut Rank,
-    request: &Ask,
+    request: &CommandRequest,
     now: Utime,
     out: &mut Vec<RankEffect>,
 ) -> Result<Vec<ClientId>, Refusal> {
@@ -116,7 +116,7 @@ fn evict(
 }
 
 /// The commands of scrub and damage. `None` while a path is loaded.
-fn repair(store: &mut Store, request: &Ask) -> Result<Option<Value>, Refusal> {
+fn repair(store: &mut Store, request: &CommandRequest) -> Result<Option<Value>, Refusal> {
     match request.prefix.as_str() {
         "scrub start" => {
             if store.scrub_status().is_some() {

@@ -218,7 +218,7 @@ impl FileLocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dice::Dice;
+    use rng::Rng;
 
     const FILE: File = (Ino(2), Family::Posix);
 
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn ranges_agree_with_a_model_of_bytes() {
-        let mut rng = Dice::stream(1, 0);
+        let mut rng = Rng::stream(1, 0);
         let mut locks = FileLocks::default();
         let mut model = [[None::<bool>; 24]; 3];
         for tid in 0..3000 {

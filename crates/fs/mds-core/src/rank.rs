@@ -28,7 +28,7 @@ pub struct Rank {
     /// The store has replayed its journal, or has made a new file system.
     is_open: bool,
     /// The last state that it asked the monitors for.
-    wanted: i32,
+    want_state: i32,
     /// In `up:stopping`: all sessions are closed, and the journal is being emptied.
     is_draining: bool,
     has_failed: bool,
@@ -68,7 +68,7 @@ impl Rank {
             state: State { phase, ..State::new(store, mdsmap, osdmap, settings, now) },
             global_id,
             is_open: false,
-            wanted: phase,
+            want_state: phase,
             is_draining: false,
             has_failed: false,
             last_tick: now,
@@ -124,7 +124,7 @@ impl Rank {
         // A daemon that the monitors have dropped is about to end.
         if phase != before && phase != state::NULL {
             // The daemon forgets what was wanted in the last state.
-            (state.phase, self.wanted) = (phase, phase);
+            (state.phase, self.want_state) = (phase, phase);
             match phase {
                 state::REPLAY if before == state::STANDBY_REPLAY => state.store.take_over(),
                 state::RECONNECT => state.recovery.since = state.now,
@@ -285,7 +285,7 @@ impl Rank {
             state::STOPPING if self.is_draining && !state.store.is_trimming() => state::STOPPED,
             _ => return false,
         };
-        let is_new = std::mem::replace(&mut self.wanted, next) != next;
+        let is_new = std::mem::replace(&mut self.want_state, next) != next;
         if is_new {
             state.effects.push(RankEffect::WantState(next));
         }

@@ -113,7 +113,7 @@ impl Context<'_> {
     }
 
     pub fn begin_listing(&self, dir: Ino, snap: SnapId) -> ListedDir {
-        let (realm, new_caps) = (self.state.store.realm_of(dir), self.state.room_for_caps(self.client));
+        let (realm, new_caps) = (self.state.store.realm_of(dir), self.state.caps_allowance(self.client));
         ListedDir { dir, snap, realm, new_caps, gives_leases: self.is_lease_useful(dir, snap) }
     }
 

@@ -105,9 +105,9 @@ impl Store {
             && !job.is_refused
             && let Some((object, index, op)) = job.next()
         {
-            let mut ask = request(object, op);
-            ask.snapc = job.snap_context.clone();
-            self.io.send_after(job.after, Purpose::Job(id, index), ask);
+            let mut op_request = request(object, op);
+            op_request.snapc = job.snap_context.clone();
+            self.io.send_after(job.after, Purpose::Job(id, index), op_request);
             job.sent += 1;
             job.in_flight += 1;
             self.purge.in_flight += usize::from(matches!(job.kind, JobKind::Purge { .. }));

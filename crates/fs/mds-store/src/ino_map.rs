@@ -103,7 +103,7 @@ impl<T> Default for InoMap<T> {
     }
 }
 
-fn place(ino: Ino) -> (u64, usize) {
+fn locate(ino: Ino) -> (u64, usize) {
     (ino.0 / GROUP, (ino.0 % GROUP) as usize)
 }
 
@@ -130,7 +130,7 @@ impl<T> InoMap<T> {
     }
 
     fn search(&self, ino: Ino) -> Option<u32> {
-        let (group, at) = place(ino);
+        let (group, at) = locate(ino);
         let slot = Some(self.index.get(group)?.slots[at]).filter(|slot| *slot != VACANT)?;
         self.hint(ino).set((ino, slot));
         Some(slot)
@@ -144,7 +144,7 @@ impl<T> InoMap<T> {
     /// from what a value points to.
     pub fn prefetch(&self, mut inos: impl Iterator<Item = Ino>, read: impl Fn(&T) -> u64) {
         let entries: [Option<&u32>; PREFETCH_BATCH] = std::array::from_fn(|_| {
-            let (group, at) = place(inos.next()?);
+            let (group, at) = locate(inos.next()?);
             Some(self.index.get(group).map_or(&VACANT, |group| &group.slots[at]))
         });
         let entries = entries.map(Option::<&u32>::copied);
@@ -195,7 +195,7 @@ impl<T> InoMap<T> {
 
     /// The numbers from this one on, in order.
     pub fn keys_from(&self, from: Ino) -> impl Iterator<Item = Ino> {
-        let keys = self.index.positions.range(place(from).0..).flat_map(|(group, position)| {
+        let keys = self.index.positions.range(locate(from).0..).flat_map(|(group, position)| {
             let slots = self.index.groups[*position as usize].iter().flat_map(|group| &group.slots);
             (0..).zip(slots).filter(|(_, slot)| **slot != VACANT).map(move |(at, _)| Ino(group * GROUP + at))
         });
@@ -204,7 +204,7 @@ impl<T> InoMap<T> {
 
     fn reserve(&mut self, ino: Ino) -> u32 {
         let slot = self.hinted(ino).unwrap_or_else(|| {
-            let (group, at) = place(ino);
+            let (group, at) = locate(ino);
             let group = self.index.get_or_insert(group);
             let slot = &mut group.slots[at];
             if *slot == VACANT {
@@ -238,7 +238,7 @@ impl<T> InoMap<T> {
 
     /// Takes an inode's value out.
     pub fn remove(&mut self, ino: Ino) -> Option<T> {
-        let (key, at) = place(ino);
+        let (key, at) = locate(ino);
         let group = self.index.get_mut(key).filter(|group| group.slots[at] != VACANT)?;
         let slot = std::mem::replace(&mut group.slots[at], VACANT);
         group.len -= 1;
@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn it_behaves_as_an_ordered_map() {
         let (mut map, mut model) = (InoMap::default(), BTreeMap::new());
-        let (mut rng, mut last_slot) = (dice::Dice::new(1), Slot::default());
+        let (mut rng, mut last_slot) = (rng::Rng::new(1), Slot::default());
         for step in 0..20_000 {
             let near = rng.below(200);
             let ino = Ino(*rng.pick(&[near, u64::MAX - near, near << 32]));

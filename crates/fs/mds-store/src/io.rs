@@ -95,23 +95,23 @@ impl Io {
         Io { last_id: self.last_id, outputs: std::mem::take(&mut self.outputs), ..Io::default() }
     }
 
-    pub fn send(&mut self, purpose: Purpose, ask: Ask) {
-        self.send_after(Seq::NONE, purpose, ask);
+    pub fn send(&mut self, purpose: Purpose, request: Ask) {
+        self.send_after(Seq::NONE, purpose, request);
     }
 
     /// Sends a write that shows the cache's present state, once that state is durable.
-    pub fn send_when_durable(&mut self, purpose: Purpose, ask: Ask) {
-        self.send_after(self.last, purpose, ask);
+    pub fn send_when_durable(&mut self, purpose: Purpose, request: Ask) {
+        self.send_after(self.last, purpose, request);
     }
 
-    pub fn send_after(&mut self, seq: Seq, purpose: Purpose, ask: Ask) {
+    pub fn send_after(&mut self, seq: Seq, purpose: Purpose, request: Ask) {
         self.last_id += 1;
         let id = AskId(self.last_id);
-        self.pending.insert(id, (purpose, ask.object.name.clone()));
+        self.pending.insert(id, (purpose, request.object.name.clone()));
         if seq <= self.durable {
-            self.outputs.push_back(Output::Rados(id, ask));
+            self.outputs.push_back(Output::Rados(id, request));
         } else {
-            self.held.push_back((self.last, id, ask));
+            self.held.push_back((self.last, id, request));
         }
     }
 
@@ -122,7 +122,7 @@ impl Io {
     pub fn set_durable(&mut self, seq: Seq) {
         self.durable = seq;
         let released = self.held.partition_point(|(after, ..)| *after <= seq);
-        self.outputs.extend(self.held.drain(..released).map(|(_, id, ask)| Output::Rados(id, ask)));
+        self.outputs.extend(self.held.drain(..released).map(|(_, id, request)| Output::Rados(id, request)));
         self.outputs.push_back(Output::Durable(seq));
     }
 

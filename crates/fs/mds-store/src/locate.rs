@@ -36,7 +36,7 @@ impl Store {
         let wait = self.new_wait();
         let mut pools = vec![self.config.metadata_pool];
         pools.extend((!is_dir).then(|| self.default_pool()));
-        self.searches.running.insert(ino, Search { wait, pools, reads: 0, place: None });
+        self.searches.running.insert(ino, Search { wait, pools, reads: 0, parent_and_name: None });
         // Another search may wait for a directory, so that goes first.
         if is_dir {
             self.searches.queue.push_front(ino);
@@ -71,14 +71,16 @@ impl Store {
         self.searches.reads -= 1;
         let Some(search) = self.searches.running.get_mut(&ino) else { return };
         let backtrace = answer.and_then(|answer| answer.decoded::<Backtrace>(0)).ok();
-        let place =
+        let parent_and_name =
             backtrace.as_ref().and_then(|b| b.ancestors.first()).map(|step| (step.dir, step.name.clone()));
         match backtrace.map(|backtrace| backtrace.pool) {
             Some(pool) if pool.0 > 0 && search.pools.last() != Some(&pool) => search.pools.push(pool),
             // The same place twice: the inode is gone, and its objects are not purged yet.
-            Some(_) if place.is_none() || place == search.place => search.pools.clear(),
+            Some(_) if parent_and_name.is_none() || parent_and_name == search.parent_and_name => {
+                search.pools.clear()
+            }
             Some(_) => {
-                search.place = place;
+                search.parent_and_name = parent_and_name;
                 return self.follow_backtrace(ino).into_iter().for_each(|wait| self.end_wait(wait));
             }
             None => _ = search.pools.pop(),
@@ -102,10 +104,11 @@ impl Store {
         if self.cache.node(ino).is_some() {
             return self.end_search(ino);
         }
-        let (dir, name) = self.searches.running.get(&ino)?.place.clone()?;
+        let (dir, name) = self.searches.running.get(&ino)?.parent_and_name.clone()?;
         // Damaged backtraces can form a circle, in which each search would wait for the next.
         let running = &self.searches.running;
-        let above = std::iter::successors(Some(dir), |dir| Some(running.get(dir)?.place.as_ref()?.0));
+        let above =
+            std::iter::successors(Some(dir), |dir| Some(running.get(dir)?.parent_and_name.as_ref()?.0));
         if above.take(running.len() + 1).any(|dir| dir == ino) {
             return self.end_search(ino);
         }

@@ -105,9 +105,9 @@ impl Log {
     pub fn set_end(&mut self, end: u64) -> Result<(), Failure> {
         if end < self.header.write_pos {
             let (name, object) = (self.name(), self.ino.object(end / self.object_size()));
-            let promised = self.header.write_pos;
+            let write_pos = self.header.write_pos;
             return Err(Failure::Damaged(format!(
-                "{name} ends at {end} in {object}, its header says {promised}"
+                "{name} ends at {end} in {object}, its header says {write_pos}"
             )));
         }
         (self.write_pos, self.safe_pos, self.flush_to) = (end, end, end);
@@ -182,9 +182,9 @@ impl Log {
         }
         self.writing = true;
         let (index, offset) = (self.safe_pos / self.object_size(), self.safe_pos % self.object_size());
-        let room = self.object_size() - offset;
-        let len = room.min(self.sending.len() as u64);
-        if len == room && self.cleared <= index {
+        let remaining = self.object_size() - offset;
+        let len = remaining.min(self.sending.len() as u64);
+        if len == remaining && self.cleared <= index {
             return self.send(io, LogWrite::Clear(index + 1), index + 1, Op::write().remove());
         }
         let bytes = self.sending.split_to(len as usize);
@@ -197,11 +197,11 @@ impl Log {
     }
 
     fn send(&self, io: &mut Io, write: LogWrite, index: u64, op: Op) {
-        let (purpose, ask) = (Purpose::LogWrite(self.id, write), request(self.object(index), op));
+        let (purpose, op_request) = (Purpose::LogWrite(self.id, write), request(self.object(index), op));
         match self.id {
-            LogId::Journal => io.send(purpose, ask),
+            LogId::Journal => io.send(purpose, op_request),
             // An inode's objects may go only when its unlink cannot be undone.
-            LogId::PurgeQueue => io.send_when_durable(purpose, ask),
+            LogId::PurgeQueue => io.send_when_durable(purpose, op_request),
         }
     }
 

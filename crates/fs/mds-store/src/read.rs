@@ -113,8 +113,8 @@ impl Store {
         from_hash: u32,
     ) -> impl Iterator<Item = (u32, &[u8], Entry)> {
         let names = self.cache.directory(dir).into_iter().flat_map(move |names| names.range(frag, from_hash));
-        let seen = names.filter(move |(_, dentry)| (dentry.first..=dentry.last).contains(&snap));
-        seen.filter_map(|(hash, dentry)| Some((hash, &*dentry.name, dentry.entry()?)))
+        let visible = names.filter(move |(_, dentry)| (dentry.first..=dentry.last).contains(&snap));
+        visible.filter_map(|(hash, dentry)| Some((hash, &*dentry.name, dentry.entry()?)))
     }
 
     /// The cached inodes that are stored in a directory.

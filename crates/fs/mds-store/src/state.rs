@@ -148,7 +148,7 @@ pub(crate) struct Search {
     /// How often a backtrace has been read.
     pub reads: u8,
     /// The directory and name that the last backtrace gave.
-    pub place: Option<(Ino, Bytes)>,
+    pub parent_and_name: Option<(Ino, Bytes)>,
 }
 
 /// `locate.rs`.

@@ -7,11 +7,11 @@ use crate::output::Output;
 use crate::state::Store;
 use bytes::Bytes;
 use denc::{Decode, Encode, Features};
-use dice::Dice;
 use messages::osd_op::OpReply;
 use messages::{OpCode, OsdFlags, OsdOp};
 use rados_core::op::Pairs;
 use rados_core::{Answer, Ask, AskId, Object};
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use types::{Errno, PoolId, Utime};
@@ -66,8 +66,8 @@ impl Rados {
     }
 
     /// Takes a request, to be answered later.
-    pub fn submit(&mut self, id: AskId, ask: Ask) {
-        self.pending.push_back((id, ask));
+    pub fn submit(&mut self, id: AskId, request: Ask) {
+        self.pending.push_back((id, request));
     }
 
     /// The number of requests that are not answered.
@@ -77,22 +77,22 @@ impl Rados {
 
     /// Carries out the oldest request.
     pub fn complete_next(&mut self) -> Option<(AskId, Answer)> {
-        let (id, ask) = self.pending.pop_front()?;
-        Some((id, self.execute(ask)))
+        let (id, request) = self.pending.pop_front()?;
+        Some((id, self.execute(request)))
     }
 
     /// Carries out the oldest request on some object.
-    pub fn complete_one(&mut self, dice: &mut Dice) -> Option<(AskId, Answer)> {
-        let object = &self.pending.get(dice.index(self.pending.len().max(1)))?.1.object;
-        let oldest = self.pending.iter().position(|(_, ask)| ask.object == *object)?;
-        let (id, ask) = self.pending.remove(oldest)?;
-        Some((id, self.execute(ask)))
+    pub fn complete_one(&mut self, rng: &mut Rng) -> Option<(AskId, Answer)> {
+        let object = &self.pending.get(rng.index(self.pending.len().max(1)))?.1.object;
+        let oldest = self.pending.iter().position(|(_, request)| request.object == *object)?;
+        let (id, request) = self.pending.remove(oldest)?;
+        Some((id, self.execute(request)))
     }
 
     /// The sender dies. Some of its requests are still carried out, and none is answered.
-    pub fn crash(&mut self, dice: &mut Dice) {
-        for _ in 0..dice.index(self.pending.len() + 1) {
-            self.complete_one(dice);
+    pub fn crash(&mut self, rng: &mut Rng) {
+        for _ in 0..rng.index(self.pending.len() + 1) {
+            self.complete_one(rng);
         }
         self.pending.clear();
     }
@@ -108,7 +108,7 @@ impl Rados {
             while let Some(output) = store.poll() {
                 idle_steps = 0;
                 match output {
-                    Output::Rados(id, ask) => self.submit(id, ask),
+                    Output::Rados(id, request) => self.submit(id, request),
                     notice => notices.push(notice),
                 }
             }
@@ -137,14 +137,14 @@ impl Rados {
     }
 
     /// Carries out a request at once. A write that fails may have changed the object.
-    pub fn execute(&mut self, ask: Ask) -> Answer {
-        let (address, writes) = (address(&ask.object), ask.flags.has(OsdFlags::WRITE));
+    pub fn execute(&mut self, request: Ask) -> Answer {
+        let (address, writes) = (address(&request.object), request.flags.has(OsdFlags::WRITE));
         *(if writes { &mut self.writes } else { &mut self.reads }) += 1;
         if let Some(errno) = self.refusing.get(&address.0) {
             return Answer { result: errno.negated(), ..Answer::default() };
         }
         let mut object = self.objects.remove(&address);
-        let replies = ask.ops.into_iter().map(|op| {
+        let replies = request.ops.into_iter().map(|op| {
             let data =
                 if writes { write(&mut object, &op).map(|()| Bytes::new()) } else { read(&object, &op) }?;
             Ok(OpReply { op: op.with_data(data), rval: 0 })
@@ -154,7 +154,7 @@ impl Rados {
             Err(errno) => Answer { result: errno.negated(), ..Answer::default() },
         };
         if let Some(mut object) = object {
-            object.mtime = ask.mtime.unwrap_or(object.mtime);
+            object.mtime = request.mtime.unwrap_or(object.mtime);
             self.objects.insert(address, object);
         }
         answer

@@ -22,7 +22,7 @@ pub struct Reporter {
     addrs: Option<AddrVec>,
     connection: Option<Connection>,
     /// What the manager of this session has asked for.
-    wanted: Option<MMgrConfigure>,
+    configuration: Option<MMgrConfigure>,
     /// Whether this session has been told which counters there are.
     has_declared: bool,
     /// The time of the next report or attempt, by the monotonic clock.
@@ -44,7 +44,7 @@ impl Reporter {
     }
 
     pub fn configure(&mut self, msg: &Message) -> Result<(), DencError> {
-        self.wanted = Some(msg.decode()?);
+        self.configuration = Some(msg.decode()?);
         self.due = Duration::ZERO;
         Ok(())
     }
@@ -65,13 +65,13 @@ impl Reporter {
             let open =
                 MMgrOpen { daemon_name, config: encoded(config), config_defaults, ..MMgrOpen::default() };
             connection.send(Message::new(&open, connection.features()));
-            (self.connection, self.wanted, self.has_declared) = (Some(connection), None, false);
+            (self.connection, self.configuration, self.has_declared) = (Some(connection), None, false);
             return;
         };
-        let Some(wanted) = &self.wanted else { return };
-        self.due = System::mono() + Duration::from_secs(wanted.stats_period_secs.clamp(1, 300).into());
+        let Some(configuration) = &self.configuration else { return };
+        self.due = System::mono() + Duration::from_secs(configuration.stats_period_secs.clamp(1, 300).into());
         // A counter that is declared stays in the reports of its session.
-        let is_wanted = self.has_declared || wanted.stats_threshold <= PRIORITY.into();
+        let is_wanted = self.has_declared || configuration.stats_threshold <= PRIORITY.into();
         let counters = if is_wanted { counters } else { &[] };
         let mut packed = Encoder::new(Features::ALL);
         packed.versioned(1, 1, |e| counters.iter().for_each(|counter| e.u64(counter.value)));

@@ -105,8 +105,8 @@ mod tests {
             ("--mds-beacon-grace soon", "invalid value 'soon'"),
             ("--mds-beacon-grace 0", "from 0.1"),
         ] {
-            let said = parse(line).unwrap_err().to_string();
-            assert!(said.contains(error), "{line}: {said}");
+            let message = parse(line).unwrap_err().to_string();
+            assert!(message.contains(error), "{line}: {message}");
         }
         let mut config = parse("-f").unwrap().1;
         config.load_text("[mds]\nmds bal interval = 5\nmds beacon grace = 20\n").unwrap();

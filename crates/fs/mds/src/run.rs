@@ -4,9 +4,9 @@ use crate::options;
 use crate::shell::Shell;
 use anyhow::bail;
 use mds_core::daemon::{COMMANDS, Counter, Event, Exit, TICK};
-use runtime::asok::{self, Lent};
-use runtime::common::{OnChange, Way};
-use runtime::daemon::Ask;
+use runtime::asok::{self, CommandGuard};
+use runtime::common::{ConfigObserver, OnChange};
+use runtime::daemon::DaemonSignal;
 use runtime::program::Open;
 use runtime::{PerfCounters, Process};
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use types::Errno;
 /// The tick while a monitor is looked for.
 const HUNT: Duration = Duration::from_millis(20);
 /// Daemons follow each other no faster, should each meet the same end.
-const LIFE_MIN: Duration = Duration::from_secs(1);
+const RESPAWN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Runs until the operator stops it. A respawn keeps the process, with its log and its admin socket.
 pub async fn serve(mut program: runtime::Daemon) -> anyhow::Result<()> {
@@ -42,7 +42,7 @@ pub async fn serve(mut program: runtime::Daemon) -> anyhow::Result<()> {
             }
         }
         drop(shell);
-        tokio::time::sleep_until(started + LIFE_MIN).await;
+        tokio::time::sleep_until(started + RESPAWN_INTERVAL_MIN).await;
         shell = Shell::start(&process)?;
     }
 }
@@ -57,8 +57,8 @@ async fn event_loop(shell: &Shell, open: &mut Open, process: &Process) -> Exit {
             () = shell.turn_end.notified() => shell.flush(),
             () = &mut tick => tick.as_mut().reset(Instant::now() + if shell.tick() { TICK } else { HUNT }),
             signal = open.signals.next() => match signal {
-                Ask::Stop => shell.event(Event::Shutdown),
-                Ask::Reopen => process.log.reopen(),
+                DaemonSignal::Stop => shell.event(Event::Shutdown),
+                DaemonSignal::Reopen => process.log.reopen(),
             },
         }
     }
@@ -77,7 +77,7 @@ fn perf_counters(counters: &[Counter]) -> PerfCounters {
 }
 
 /// The admin socket's commands: stock's common ones, and the daemon's, which go with the result.
-fn register_commands(shell: &Rc<Shell>, process: &Process) -> Vec<Lent> {
+fn register_commands(shell: &Rc<Shell>, process: &Process) -> Vec<CommandGuard> {
     let (weak, config) = (Rc::downgrade(shell), process.config.clone());
     let on_change: OnChange = Rc::new(move |names| {
         let mut refused = options::read(&config.borrow()).1;
@@ -88,12 +88,14 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) -> Vec<Lent> {
     });
     let weak = Rc::downgrade(shell);
     let perf = move || perf_counters(&weak.upgrade().map(|shell| shell.counters()).unwrap_or_default());
-    process.register_common(Rc::new(perf), Way { on_change, is_live: options::is_live });
+    process.register_common(Rc::new(perf), ConfigObserver { on_change, is_live: options::is_live });
     let lend = |(signature, help): &(&str, &str)| {
         let weak = Rc::downgrade(shell);
         process.admin.lend(signature, help, move |json| {
             let (to, from) = oneshot::channel();
-            if let (Some(shell), Ok(request)) = (weak.upgrade(), command::Ask::parse(&[json.to_string()])) {
+            if let (Some(shell), Ok(request)) =
+                (weak.upgrade(), command::CommandRequest::parse(&[json.to_string()]))
+            {
                 // (The caller may have gone.)
                 shell.command(request, move |answer| drop(to.send(answer)));
             }

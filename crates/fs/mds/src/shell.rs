@@ -12,7 +12,6 @@ use crate::options;
 use anyhow::Context;
 use cephx::caps::MdsCap;
 use cephx::{AuthConfig, ServiceServerAuth, TicketStore};
-use dice::Dice;
 use mds_core::ClientPeer;
 use mds_core::daemon::{COMMANDS, Counter, Daemon, Effect, Event, Exit, Identity};
 use messages::{MCommand, MCommandReply, MConfig, MMgrMap, MMonSubscribe, Message, SubItem, kinds};
@@ -20,8 +19,9 @@ use monc::{LinkEvent, Modes, MonLink};
 use msgr::auth::{ClientAuth, ServerAuth};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MessengerConfig, MsgHold, Policy};
 use rados_core::SessionId;
+use rng::Rng;
 use runtime::idle::IdleMemory;
-use runtime::program::answer_told;
+use runtime::program::answer_tell;
 use runtime::{Config, Process, System, listen};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -101,7 +101,7 @@ impl Shell {
         let modes = runtime::auth::modes(&config.str("ms_service_mode"));
         let shell = Rc::new(Shell {
             process: process.clone(),
-            daemon: RefCell::new(Daemon::new(identity, Default::default(), Dice::new(System::random_u64()))),
+            daemon: RefCell::new(Daemon::new(identity, Default::default(), Rng::new(System::random_u64()))),
             effects: Cell::default(),
             link: MonLink::new(cluster.clone(), tickets, Rc::new(System), mons, true)
                 .with_modes(Modes::of(&config)),
@@ -192,7 +192,7 @@ impl Shell {
     }
 
     /// Runs one of [`COMMANDS`].
-    pub fn command(&self, request: command::Ask, reply: impl FnOnce(command::Answer) + 'static) {
+    pub fn command(&self, request: command::CommandRequest, reply: impl FnOnce(command::Answer) + 'static) {
         let id = self.last_command.get() + 1;
         self.last_command.set(id);
         self.replies.borrow_mut().insert(id, Box::new(reply));
@@ -267,11 +267,11 @@ impl Shell {
         let words = msg.decode::<MCommand>().map(|m| m.cmd).unwrap_or_default();
         let is_daemons =
             |prefix: &str| COMMANDS.iter().any(|(known, _)| command::signature::prefix(known) == prefix);
-        match command::Ask::parse(&words) {
+        match command::CommandRequest::parse(&words) {
             Ok(request) if is_daemons(&request.prefix) => {
                 self.command(request, move |answer| send(command_reply(answer)))
             }
-            Ok(_) => send(answer_told(Some(&self.process), &words.concat())),
+            Ok(_) => send(answer_tell(Some(&self.process), &words.concat())),
             Err(why) => send(command_reply(command::fail(Errno::EINVAL, why))),
         }
     }

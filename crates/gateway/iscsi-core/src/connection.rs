@@ -104,7 +104,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
                 Err(refusal) => {
                     let (header, text) = self.handshake.refusal(&refusal);
                     outbox.push(header, text, Digests::default());
-                    self.say_last(&mut outbox).await;
+                    self.send_last(&mut outbox).await;
                     return Err(refusal.into());
                 }
             }
@@ -183,7 +183,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
         Ok(Admitted::Normal(served, nexus))
     }
 
-    async fn say_last(&mut self, outbox: &mut Outbox) {
+    async fn send_last(&mut self, outbox: &mut Outbox) {
         self.unit = None;
         // The connection ends whether or not the initiator hears it.
         let _ = within(self.node.rados().sleep(CLOSE_TIMEOUT), flush(&mut self.transport, outbox)).await;
@@ -205,7 +205,7 @@ impl<R: Host, T: Transport> Connection<R, T> {
         };
         // A removed login gets no more bytes, not even of what it has read.
         if ended.as_ref().is_ok_and(|end| *end != End::Revoked) {
-            self.say_last(&mut session.outbox).await;
+            self.send_last(&mut session.outbox).await;
         }
         ended.map_or_else(|closed| closed, Closed::from)
     }

@@ -147,13 +147,13 @@ impl<R: Host> Gateway<R> {
 
     fn begin_login(&self, peer: IpAddr) -> bool {
         let mut logins = self.logins.borrow_mut();
-        let has_room = self.connections.get() < MAX_CONNECTIONS
+        let has_capacity = self.connections.get() < MAX_CONNECTIONS
             && logins.values().sum::<usize>() < MAX_LOGINS
             && logins.get(&peer).is_none_or(|count| *count < MAX_LOGINS_OF_PEER);
-        if has_room {
+        if has_capacity {
             *logins.entry(peer).or_default() += 1;
         }
-        has_room
+        has_capacity
     }
 
     fn end_login(&self, peer: IpAddr) {

@@ -174,7 +174,7 @@ pub fn decode(buffer: &mut BytesMut, digests: Digests, max_data: usize) -> Resul
 }
 
 /// Gives an input buffer room for the rest of a PDU, and for many small ones at a time.
-pub fn make_room(buffer: &mut BytesMut, missing: usize) {
+pub fn reserve(buffer: &mut BytesMut, missing: usize) {
     if buffer.capacity() - buffer.len() < missing {
         // Not `reserve`, which would double a large buffer that slices still share.
         let mut larger = BytesMut::with_capacity(buffer.len() + missing.max(READ_SIZE) + HEADER);

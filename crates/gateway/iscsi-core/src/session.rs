@@ -191,7 +191,7 @@ impl Session {
     pub fn decode(&mut self, buffer: &mut BytesMut) -> Option<Pdu> {
         match pdu::decode(buffer, self.parameters.digests, self.max_receive) {
             Ok(Frame::Whole(pdu)) => return Some(pdu),
-            Ok(Frame::Missing(bytes)) => pdu::make_room(buffer, bytes),
+            Ok(Frame::Missing(bytes)) => pdu::reserve(buffer, bytes),
             Err(e) => self.close(e.into()),
         }
         None
@@ -246,10 +246,10 @@ impl Session {
             return self.close(End::Protocol("a request does not match its data digest"));
         }
         if !header.is_immediate() {
-            let room = self.max_cmd_sn.wrapping_sub(self.exp_cmd_sn).wrapping_add(1);
+            let window = self.max_cmd_sn.wrapping_sub(self.exp_cmd_sn).wrapping_add(1);
             match header.get(field::CMD_SN).wrapping_sub(self.exp_cmd_sn) {
                 // RFC 7143, 4.2.2.1: what is outside of the window is silently ignored.
-                ahead if ahead >= room => return,
+                ahead if ahead >= window => return,
                 0 => self.exp_cmd_sn = self.exp_cmd_sn.wrapping_add(1),
                 _ => return self.fail(header, "a command number is missing"),
             }
@@ -347,11 +347,11 @@ impl Session {
             Err(response) => return self.status(opcode::MANAGE_RESPONSE, tag, response),
         };
         // The disk does not know a task that waits for the budget, nor one whose response is held back.
-        let is_only_here = |task: &Task| {
+        let is_local = |task: &Task| {
             task.charge.is_none() || task.transfer.as_ref().is_some_and(|t| t.response.is_some())
         };
         let affected = self.tasks.iter().filter(|(t, _)| code != ABORT_TASK || **t == victim);
-        let local: Vec<u32> = affected.filter(|(_, task)| is_only_here(task)).map(|(t, _)| *t).collect();
+        let local: Vec<u32> = affected.filter(|(_, task)| is_local(task)).map(|(t, _)| *t).collect();
         local.into_iter().for_each(|tag| self.aborted(tag));
         self.managing.insert(tag);
         if code == COLD_RESET {

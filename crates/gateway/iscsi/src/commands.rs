@@ -27,7 +27,7 @@ fn print_list(items: Vec<Value>, as_json: bool, text: impl Fn(&Value) -> String)
     print(&if as_json { format!("{:#}\n", Value::from(items)) } else { items.iter().map(text).collect() })
 }
 
-fn word(value: &Value) -> &str {
+fn text_of(value: &Value) -> &str {
     value.as_str().unwrap_or("-")
 }
 
@@ -93,10 +93,10 @@ fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
 }
 
 fn export_lines(export: &Value) -> String {
-    let [iqn, image, serial, owner] = ["iqn", "image", "serial", "owner"].map(|key| word(&export[key]));
+    let [iqn, image, serial, owner] = ["iqn", "image", "serial", "owner"].map(|key| text_of(&export[key]));
     let mut lines = format!("{iqn}  image {image}  serial {serial}  owner {owner}\n");
     for login in export["logins"].as_array().into_iter().flatten() {
-        let [user, mutual, initiator] = ["user", "mutual_user", "initiator"].map(|key| word(&login[key]));
+        let [user, mutual, initiator] = ["user", "mutual_user", "initiator"].map(|key| text_of(&login[key]));
         let access = if login["read_only"] == true { "read-only" } else { "read-write" };
         lines += &format!("  login {user}  {access}  mutual {mutual}  initiator {initiator}\n");
     }
@@ -143,7 +143,7 @@ pub async fn gateway(cluster: &Cluster, command: args::Gateway) -> anyhow::Resul
                 items.push(json!({"portal": gateway.portal.to_string(), "state": state, "client": client}));
             }
             print_list(items, json, |g| {
-                ["portal", "state", "client"].map(|key| word(&g[key])).join("  ") + "\n"
+                ["portal", "state", "client"].map(|key| text_of(&g[key])).join("  ") + "\n"
             })
         }
         args::Gateway::Rm { portal } => {

@@ -135,14 +135,15 @@ pub async fn from_headers(
 }
 
 pub async fn from_xml(store: &Store, policy: &Element, owner: &Owner) -> Result<Acl> {
-    if policy.child("Owner").and_then(|named| named.word("ID")).is_some_and(|id| id != id_of(owner)) {
+    if policy.child("Owner").and_then(|named| named.trimmed_text("ID")).is_some_and(|id| id != id_of(owner)) {
         return Err(Error::denied("An ACL cannot name another owner."));
     }
     let mut named = Vec::new();
     for grant in policy.all("AccessControlList").flat_map(|list| list.all("Grant")) {
         let grantee = grant.need("Grantee")?;
-        let name =
-            ["ID", "EmailAddress", "URI"].into_iter().find_map(|kind| Some((kind, grantee.word(kind)?)));
+        let name = ["ID", "EmailAddress", "URI"]
+            .into_iter()
+            .find_map(|kind| Some((kind, grantee.trimmed_text(kind)?)));
         let (kind, name) = name.ok_or_else(|| Error::malformed("Grantee lacks ID, EmailAddress or URI."))?;
         named.push((kind, name, grant.need("Permission")?.text.trim()));
     }

@@ -6,7 +6,7 @@ use crate::clock;
 use crate::crypto::Vault;
 use crate::error::{Code, Error, Result};
 use crate::payload::Payload;
-use crate::policy::{Budget, Policy, Question};
+use crate::policy::{Budget, Policy, PolicyRequest};
 use crate::request::{Head, parse_query};
 use crate::xml::Element;
 use bytes::Bytes;
@@ -234,7 +234,8 @@ impl Call {
             Some(upload) => upload.tags.clone(),
             None => self.request_tags().unwrap_or_default(),
         };
-        let lock = |element, name| self.document.word(element).map(str::to_owned).or_else(|| header(name));
+        let lock =
+            |element, name| self.document.trimmed_text(element).map(str::to_owned).or_else(|| header(name));
         let tag =
             |tags: &[(String, String)], name: &str| Some(tags.iter().find(|tag| tag.0 == name)?.1.clone());
         Vec::from_iter(match key.split_once('/').unwrap_or((key, "")) {
@@ -270,11 +271,16 @@ impl Call {
     }
 
     /// Lets `judge` answer whether the request may do an action.
-    fn consult<T>(&self, subject: Subject<'_>, action: &str, judge: impl FnOnce(&Question<'_>) -> T) -> T {
+    fn consult<T>(
+        &self,
+        subject: Subject<'_>,
+        action: &str,
+        judge: impl FnOnce(&PolicyRequest<'_>) -> T,
+    ) -> T {
         let separator = if subject.key.is_empty() { "" } else { "/" };
         let resource = [subject.of.bucket.split_name().1, subject.key].join(separator);
         let values = |key: &str| self.condition_values(subject, key);
-        judge(&Question {
+        judge(&PolicyRequest {
             user: self.who.user.as_deref(),
             member: self.who.member.as_deref(),
             action,
@@ -284,9 +290,9 @@ impl Call {
         })
     }
 
-    fn ask_policy(&self, subject: Subject<'_>, action: &str) -> Option<bool> {
+    fn evaluate_policy(&self, subject: Subject<'_>, action: &str) -> Option<bool> {
         let Guarded { bucket, policy } = Some(subject.of).filter(|of| !of.policy.is_empty())?;
-        let verdict = self.consult(subject, action, |question| policy.allows(question));
+        let verdict = self.consult(subject, action, |request| policy.allows(request));
         let is_restricted =
             bucket.public_access.as_ref().is_some_and(|block| block.restricts) && policy.is_public();
         verdict.filter(|allows| !allows || !is_restricted)
@@ -300,7 +306,7 @@ impl Call {
         let Guarded { bucket, policy } = subject.of;
         acl::allows(&bucket.grants, self.user_id(), "WRITE", ignores_public)
             || (action.starts_with("Get")
-                && self.consult(subject, "PutObject", |question| policy.could_allow(question)))
+                && self.consult(subject, "PutObject", |request| policy.could_allow(request)))
     }
 
     pub fn may(&self, subject: Subject<'_>, action: &str, right: Right) -> bool {
@@ -310,8 +316,9 @@ impl Call {
             return false;
         }
         // An owner can always mend a policy that shuts it out.
-        if let Some(verdict) =
-            self.ask_policy(subject, action).filter(|_| !(owns_bucket && action.ends_with("BucketPolicy")))
+        if let Some(verdict) = self
+            .evaluate_policy(subject, action)
+            .filter(|_| !(owns_bucket && action.ends_with("BucketPolicy")))
         {
             return verdict;
         }
@@ -347,7 +354,7 @@ impl Call {
 
     /// For an action that another right includes: only a policy's denial stops it.
     pub fn check_not_denied(&self, subject: Subject<'_>, action: &str) -> Result<()> {
-        match self.ask_policy(subject, action) {
+        match self.evaluate_policy(subject, action) {
             Some(false) => Err(denied(action)),
             _ => Ok(()),
         }

@@ -77,7 +77,7 @@ impl Algorithm {
     }
 
     /// The same, or the one that the request wants to be computed.
-    pub fn wanted(request: &Request) -> Result<Option<Algorithm>> {
+    pub fn requested(request: &Request) -> Result<Option<Algorithm>> {
         let named =
             request.header("x-amz-checksum-algorithm").or(request.header("x-amz-sdk-checksum-algorithm"));
         Ok(Algorithm::sent(request)?.or(named.map(Algorithm::named).transpose()?))

@@ -152,10 +152,10 @@ impl DataKey {
     }
 
     /// Without the customer's key, an entity tag must not tell whether the object is a known file.
-    pub fn veil(&self, mut md5: [u8; 16]) -> [u8; 16] {
+    pub fn mask_etag(&self, mut md5: [u8; 16]) -> [u8; 16] {
         if self.is_customers {
-            let veiled = derive(&self.key, &[&b"etag"[..], &md5].concat());
-            md5.copy_from_slice(&veiled.as_ref()[..16]);
+            let masked = derive(&self.key, &[&b"etag"[..], &md5].concat());
+            md5.copy_from_slice(&masked.as_ref()[..16]);
         }
         md5
     }

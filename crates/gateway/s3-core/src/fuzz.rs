@@ -2,7 +2,7 @@
 
 use crate::chunked::Decoder;
 use crate::form::{self, Form};
-use crate::policy::{Policy, Question};
+use crate::policy::{Policy, PolicyRequest};
 use crate::request::{Body, Head, Request};
 use crate::signature::Claim;
 use crate::xml::Element;
@@ -34,7 +34,7 @@ pub fn fuzz_parsers(data: &[u8]) {
         _ = crate::inputs::check_document(&document, &document.name);
     }
     if let Ok(policy) = Policy::parse(&text) {
-        policy.allows(&Question {
+        policy.allows(&PolicyRequest {
             user: None,
             member: None,
             action: "GetObject",

@@ -38,7 +38,7 @@ pub fn translate(head: &mut Head) -> Result<()> {
     Ok(())
 }
 
-fn in_swifts_words(mut response: Response) -> Response {
+fn to_swift_headers(mut response: Response) -> Response {
     for (name, value) in &mut response.answer.headers {
         if let Some(rest) = name.strip_prefix(META) {
             *name = format!("{OBJECT_META}{rest}");
@@ -155,9 +155,9 @@ pub async fn post_account(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn put_container(call: &mut Call) -> Result<Response> {
-    let mut draft = Bucket::default();
-    update_metadata(&call.head, "container", &mut draft.metadata)?;
-    match buckets::make(call, draft).await {
+    let mut template = Bucket::default();
+    update_metadata(&call.head, "container", &mut template.metadata)?;
+    match buckets::make(call, template).await {
         Ok(true) => return Ok(Response::empty(201)),
         Err(error) if error.code.status() != 409 => return Err(error),
         _ => {}
@@ -209,11 +209,11 @@ pub async fn put_object(call: &mut Call) -> Result<Response> {
         _ => error,
     })?;
     response.answer.status = 201;
-    Ok(in_swifts_words(response))
+    Ok(to_swift_headers(response))
 }
 
 pub async fn get_object(call: &mut Call) -> Result<Response> {
-    read::get(call).await.map(in_swifts_words)
+    read::get(call).await.map(to_swift_headers)
 }
 
 /// Replaces the user's metadata, and the other headers that it names. The store refuses it under a lock.

@@ -75,23 +75,23 @@ impl Element {
     }
 
     /// A child's text, without blanks at its ends.
-    pub fn word(&self, name: &'static str) -> Option<&str> {
+    pub fn trimmed_text(&self, name: &'static str) -> Option<&str> {
         self.child(name).map(|child| child.text.trim())
     }
 
     pub fn value<T: FromStr>(&self, name: &'static str) -> Result<Option<T>> {
         let parse =
-            |word: &str| word.parse().map_err(|_| Error::malformed(format!("{name} cannot be {word:?}.")));
-        self.word(name).map(parse).transpose()
+            |text: &str| text.parse().map_err(|_| Error::malformed(format!("{name} cannot be {text:?}.")));
+        self.trimmed_text(name).map(parse).transpose()
     }
 
     pub fn flag(&self, name: &'static str) -> Result<Option<bool>> {
-        let parse = |word: &str| {
-            word.to_ascii_lowercase()
+        let parse = |text: &str| {
+            text.to_ascii_lowercase()
                 .parse()
                 .map_err(|_| Error::malformed(format!("{name} is true or false.")))
         };
-        self.word(name).map(parse).transpose()
+        self.trimmed_text(name).map(parse).transpose()
     }
 }
 

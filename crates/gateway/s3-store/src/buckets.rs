@@ -41,8 +41,8 @@ pub(crate) async fn unlink(update: &mut Update<'_>, bucket: &Bucket) -> Result<(
 
 impl Store {
     /// Makes a bucket. It gets its id and time here.
-    pub async fn create_bucket(&self, draft: Bucket) -> Result<Bucket> {
-        let bucket = Bucket { id: self.io.draw().max(1), created: self.now(), ..draft };
+    pub async fn create_bucket(&self, template: Bucket) -> Result<Bucket> {
+        let bucket = Bucket { id: self.io.draw().max(1), created: self.now(), ..template };
         let create = async |update: &mut Update<'_>| {
             let owner: User = update.get(&key::user(&bucket.owner)).await?.ok_or(Error::NoSuchUser)?;
             let count = link(update, &bucket).await?;

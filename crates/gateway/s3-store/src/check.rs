@@ -42,7 +42,7 @@ pub struct Report {
 }
 
 #[derive(Default)]
-struct Seen {
+struct BlobState {
     /// Lengths by number.
     chunks: BTreeMap<u64, u64>,
     /// Those that no row has claimed yet.
@@ -55,7 +55,7 @@ struct Seen {
 struct Check {
     report: Report,
     /// By pool and id.
-    blobs: BTreeMap<(i64, (u64, u64)), Seen>,
+    blobs: BTreeMap<(i64, (u64, u64)), BlobState>,
     shards: BTreeSet<Bytes>,
 }
 
@@ -103,7 +103,7 @@ impl Store {
         }
         let Check { mut report, blobs, shards } = check;
         for name in shards {
-            if unless_absent(self.ask(Object::new(self.pool, name.clone()), Op::read().stat()).await)?
+            if unless_absent(self.submit(Object::new(self.pool, name.clone()), Op::read().stat()).await)?
                 .is_some()
             {
                 report
@@ -112,15 +112,15 @@ impl Store {
             }
         }
         report.is_repaired = repairs && report.damage.is_empty();
-        for ((pool, id), seen) in blobs {
-            self.check_leftovers(&Blob { pool, id, ..Blob::default() }, seen, &mut report).await?;
+        for ((pool, id), state) in blobs {
+            self.check_leftovers(&Blob { pool, id, ..Blob::default() }, state, &mut report).await?;
         }
         Ok(report)
     }
 
     /// A chunk's length and holders, if it is there.
     async fn chunk(&self, object: Object) -> Result<Option<(u64, BTreeSet<u64>)>> {
-        let Some(answer) = unless_absent(self.ask(object, Op::read().stat().get_xattrs()).await)? else {
+        let Some(answer) = unless_absent(self.submit(object, Op::read().stat().get_xattrs()).await)? else {
             return Ok(None);
         };
         let holders = op::pairs(&answer.output(1))?.get(HOLDERS.as_bytes()).map(decode).transpose()?;
@@ -134,7 +134,7 @@ impl Store {
             list.set_pgls(self.tuning.page_rows.into(), 0);
             let op = Op::read().with(list.with_data(denc::to_bytes(&cursor, denc::Features::ALL)));
             let answer =
-                self.ask(Object::pg(pool, cursor.hash), op.with_flags(OsdFlags::IGNORE_OVERLAY)).await?;
+                self.submit(Object::pg(pool, cursor.hash), op.with_flags(OsdFlags::IGNORE_OVERLAY)).await?;
             let listed;
             (cursor, listed) = op::listing(&answer.output(0))?;
             let is_fixed = |name: &Bytes| [registry::OBJECT, SCHEDULE].iter().any(|fixed| name == fixed);
@@ -145,14 +145,14 @@ impl Store {
             let chunks =
                 others.into_iter().filter_map(|name| Some((parse_chunk(&name)?, Object::new(pool, name))));
             let reads =
-                chunks.map(async |(place, object)| Ok::<_, Error>((place, self.chunk(object).await?)));
+                chunks.map(async |(position, object)| Ok::<_, Error>((position, self.chunk(object).await?)));
             let found: Vec<_> = stream::iter(reads).buffered(AT_ONCE).try_collect().await?;
             for ((id, number), (length, holders)) in
-                found.into_iter().filter_map(|(place, chunk)| Some((place, chunk?)))
+                found.into_iter().filter_map(|(position, chunk)| Some((position, chunk?)))
             {
-                let seen = check.blobs.entry((pool.0, id)).or_default();
-                seen.chunks.insert(number, length);
-                seen.holders.extend(holders.into_iter().filter(|_| number == 0));
+                let state = check.blobs.entry((pool.0, id)).or_default();
+                state.chunks.insert(number, length);
+                state.holders.extend(holders.into_iter().filter(|_| number == 0));
                 check.report.chunks += 1;
             }
             progress(&check.report);
@@ -181,9 +181,10 @@ impl Store {
                 check.report.pending += u64::from(item.table == table::TASKS);
                 let parts: Vec<Part> = if row.holds_data { decode(&row.payload)? } else { Vec::new() };
                 for part in parts.iter().filter(|part| part.blob.length > 0) {
-                    let seen = check.blobs.entry((part.blob.pool, part.blob.id)).or_default();
-                    seen.named = seen.named.max(part.blob.chunks());
-                    let is_whole = seen.holders.remove(&part.holder) && has_chunks(&part.blob, &seen.chunks);
+                    let state = check.blobs.entry((part.blob.pool, part.blob.id)).or_default();
+                    state.named = state.named.max(part.blob.chunks());
+                    let is_whole =
+                        state.holders.remove(&part.holder) && has_chunks(&part.blob, &state.chunks);
                     if !is_whole && item.table != table::TASKS && self.is_damaged(bucket, item, part).await? {
                         let blob = String::from_utf8_lossy(&part.blob.object(0).name).into_owned();
                         check.report.damage.push(format!(
@@ -217,27 +218,27 @@ impl Store {
         Ok(now.iter().any(|other| other.table != table::TASKS && id(other) == id(item)))
     }
 
-    async fn check_leftovers(&self, blob: &Blob, seen: Seen, report: &mut Report) -> Result<()> {
+    async fn check_leftovers(&self, blob: &Blob, state: BlobState, report: &mut Report) -> Result<()> {
         let name = |number| String::from_utf8_lossy(&blob.object(number).name).into_owned();
-        if seen.holders.is_empty() && seen.chunks.range(seen.named..).next().is_none() {
+        if state.holders.is_empty() && state.chunks.range(state.named..).next().is_none() {
             return Ok(());
         }
         let holders = self.chunk(blob.object(0)).await?.map(|(_, holders)| holders).unwrap_or_default();
-        for holder in seen.holders.intersection(&holders) {
+        for holder in state.holders.intersection(&holders) {
             report.orphans.push(format!("{}: holder {holder:x}", name(0)));
             if report.is_repaired {
-                unless_absent(self.ask(blob.object(0), call(Op::write(), "release", holder)).await)?;
+                unless_absent(self.submit(blob.object(0), call(Op::write(), "release", holder)).await)?;
             }
         }
         // A copy that is newer than the reading of the pools may hold it.
-        if seen.named == 0 && !holders.is_subset(&seen.holders) {
+        if state.named == 0 && !holders.is_subset(&state.holders) {
             return Ok(());
         }
-        for number in seen.chunks.into_keys().filter(|number| *number >= seen.named.max(1)) {
+        for number in state.chunks.into_keys().filter(|number| *number >= state.named.max(1)) {
             if self.chunk(blob.object(number)).await?.is_some() {
                 report.orphans.push(name(number));
-                if report.is_repaired && (seen.named > 0 || self.chunk(blob.object(0)).await?.is_none()) {
-                    unless_absent(self.ask(blob.object(number), Op::write().remove()).await)?;
+                if report.is_repaired && (state.named > 0 || self.chunk(blob.object(0)).await?.is_none()) {
+                    unless_absent(self.submit(blob.object(number), Op::write().remove()).await)?;
                 }
             }
         }

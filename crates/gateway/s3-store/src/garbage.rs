@@ -106,14 +106,15 @@ impl Store {
             return Ok(());
         }
         let was_there =
-            unless_absent(self.ask(blob.object(0), call(Op::write(), "release", holder)).await)?.is_some();
+            unless_absent(self.submit(blob.object(0), call(Op::write(), "release", holder)).await)?.is_some();
         if blob.chunks() == 1
-            || (was_there && unless_absent(self.ask(blob.object(0), Op::read().stat()).await)?.is_some())
+            || (was_there && unless_absent(self.submit(blob.object(0), Op::read().stat()).await)?.is_some())
         {
             return Ok(());
         }
-        let remove =
-            async |chunk| unless_absent(self.ask(blob.object(chunk), Op::write().remove()).await).map(drop);
+        let remove = async |chunk| {
+            unless_absent(self.submit(blob.object(chunk), Op::write().remove()).await).map(drop)
+        };
         Ok(stream::iter(1..blob.chunks()).map(Ok).try_for_each_concurrent(AT_ONCE, remove).await?)
     }
 }

@@ -45,13 +45,15 @@ fn directory_key(position: &[u8], end: &[u8]) -> Bytes {
 }
 
 impl Store {
-    pub(crate) fn ask_shard(&self, bucket: &Bucket, shard: u64, op: Op) -> Pending {
-        self.ask(Object::new(self.pool, shard_name(bucket.id, shard)), op)
+    pub(crate) fn submit_to_shard(&self, bucket: &Bucket, shard: u64, op: Op) -> Pending {
+        self.submit(Object::new(self.pool, shard_name(bucket.id, shard)), op)
     }
 
     pub(crate) async fn header(&self, bucket: &Bucket, shard: u64) -> Result<Option<Header>> {
         let op = Op::read().get_xattr(LAYOUT.as_bytes()).omap_get_header();
-        let Some(answer) = unless_absent(self.ask_shard(bucket, shard, op).await)? else { return Ok(None) };
+        let Some(answer) = unless_absent(self.submit_to_shard(bucket, shard, op).await)? else {
+            return Ok(None);
+        };
         let counters = Some(answer.output(1)).filter(|bytes| !bytes.is_empty());
         let counters = counters.as_ref().map(decode).transpose()?.unwrap_or_default();
         Ok(Some(Header { layout: decode(&answer.output(0))?, counters }))
@@ -68,7 +70,7 @@ impl Store {
     ) -> Result<()> {
         let op =
             call(Op::write(), "before", &deadline).create(true).set_xattr(LAYOUT.as_bytes(), &encode(layout));
-        match self.ask_shard(bucket, shard, op.with_flags(messages::OsdFlags::FULL_FORCE)).await {
+        match self.submit_to_shard(bucket, shard, op.with_flags(messages::OsdFlags::FULL_FORCE)).await {
             Ok(_) | Err(Errno::EEXIST | Errno::ETIMEDOUT) => Ok(()),
             Err(errno) => Err(errno.into()),
         }
@@ -84,7 +86,9 @@ impl Store {
 
     pub(crate) async fn add_to_directory(&self, bucket: &Bucket, low: &[u8], shard: u64) -> Result<()> {
         let entry = Pairs::from([(directory_key(low, &END), encode(&shard))]);
-        unless_absent(self.ask_shard(bucket, FIRST, Op::write().assert_exists().omap_set(&entry)).await)?;
+        unless_absent(
+            self.submit_to_shard(bucket, FIRST, Op::write().assert_exists().omap_set(&entry)).await,
+        )?;
         Ok(())
     }
 
@@ -92,13 +96,15 @@ impl Store {
         let key = directory_key(low, &END);
         let op =
             Op::write().assert_exists().cmp_omap(&key, Cmp::Eq, &encode(&shard)).omap_remove(&key_set([key]));
-        unless_canceled(unless_absent(self.ask_shard(bucket, FIRST, op).await))?;
+        unless_canceled(unless_absent(self.submit_to_shard(bucket, FIRST, op).await))?;
         Ok(())
     }
 
     async fn look_up(&self, bucket: &Bucket, position: &[u8]) -> Result<Option<(Bytes, u64)>> {
         let op = Op::read().omap_get(&directory_key(position, b"\xff"), DIRECTORY, 1);
-        let Some(answer) = unless_absent(self.ask_shard(bucket, FIRST, op).await)? else { return Ok(None) };
+        let Some(answer) = unless_absent(self.submit_to_shard(bucket, FIRST, op).await)? else {
+            return Ok(None);
+        };
         let Some((key, shard)) = op::omap_pairs(&answer.output(0))?.0.pop_first() else { return Ok(None) };
         let low = key.iter().skip(DIRECTORY.len()).map(|byte| !byte).take_while(|byte| *byte != 0);
         Ok(Some((low.collect(), decode(&shard)?)))
@@ -130,17 +136,17 @@ impl Store {
         let mut absent = 0;
         loop {
             let (low, shard) = self.route(bucket, position);
-            let refusal = match self.ask_shard(bucket, shard, op.clone()).await {
+            let refusal = match self.submit_to_shard(bucket, shard, op.clone()).await {
                 Ok(answer) => return Ok((shard, answer)),
                 Err(errno @ (Errno::ENOENT | Errno::ESTALE | Errno::EBUSY | Errno::EROFS)) => errno,
                 Err(errno) => return Err(errno.into()),
             };
             // Boxed, since it is rare and large, and since a merge comes back here.
-            Box::pin(self.clear_way(bucket, position, (low, shard), refusal, &mut absent)).await?;
+            Box::pin(self.resolve_refusal(bucket, position, (low, shard), refusal, &mut absent)).await?;
         }
     }
 
-    async fn clear_way(
+    async fn resolve_refusal(
         &self,
         bucket: &Bucket,
         position: &Bytes,

@@ -16,7 +16,7 @@ pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 /// The cluster, the clock and the tasks of one thread. Every [`Host`] is one.
 pub trait Io {
     /// Sends a request for as long as it takes.
-    fn send(&self, ask: Ask, then: Box<dyn FnOnce(Answer)>);
+    fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>);
     /// Whether a pool takes no more data.
     fn is_full(&self, pool: PoolId) -> bool;
     /// The time.
@@ -30,8 +30,8 @@ pub trait Io {
 }
 
 impl<H: Host> Io for H {
-    fn send(&self, ask: Ask, then: Box<dyn FnOnce(Answer)>) {
-        self.ask_then(ask, then);
+    fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
+        self.ask_then(request, then);
     }
     fn is_full(&self, id: PoolId) -> bool {
         let map = self.map();
@@ -87,8 +87,8 @@ pub(crate) fn request(io: &dyn Io, object: Object, op: Op) -> Pending {
     let try_full = if op.flags.has(OsdFlags::WRITE) { OsdFlags::FULL_TRY } else { OsdFlags::default() };
     let pending = Pending::default();
     let result = pending.clone();
-    let ask = Ask::new(object, op.flags | try_full, op.ops);
-    io.send(ask, Box::new(move |answer| result.resolve(answer.checked())));
+    let request = Ask::new(object, op.flags | try_full, op.ops);
+    io.send(request, Box::new(move |answer| result.resolve(answer.checked())));
     pending
 }
 

@@ -43,4 +43,4 @@ pub use version::{
     Attributes, Blob, Checksum, Content, Encryption, Grant, Object, Owner, Part, Retention, Upload, Version,
     VersionId,
 };
-pub use writer::{Staged, Writer};
+pub use writer::{UncommittedContent, Writer};

@@ -5,7 +5,7 @@ use crate::records::Bucket;
 use crate::store::Store;
 use crate::transaction::{Probe, Rows, Transaction};
 use crate::version::{Attributes, Object, Owner, Version, VersionId};
-use crate::writer::Staged;
+use crate::writer::UncommittedContent;
 use bytes::Bytes;
 use cls::s3::table::{CURRENT, NULLS, TASKS, VERSIONS};
 use cls::s3::{Change, Detail, Row, decode, encode};
@@ -39,7 +39,7 @@ impl Condition {
             && self.size.is_none_or(|size| size == version.size)
             && self.modified.is_none_or(|second| second == version.modified / 1000)
             && self.tags.as_ref().is_none_or(|tags| *tags == version.attributes.tags)
-            && self.equals.as_deref().is_none_or(|seen| seen == version)
+            && self.equals.as_deref().is_none_or(|expected| expected == version)
     }
 }
 
@@ -150,7 +150,7 @@ impl History {
             && !current.version.is_marker
             && replaced.is_none_or(|replaced| replaced.key != current.key)
         {
-            let noncurrent_key = place_among_others(transaction, &current.version);
+            let noncurrent_key = index_version(transaction, &current.version);
             transaction.push(Change::Move(current.key.clone(), noncurrent_key, None));
         }
 
@@ -173,7 +173,7 @@ impl History {
     }
 }
 
-fn place_among_others(transaction: &mut Transaction<'_>, version: &Version) -> Bytes {
+fn index_version(transaction: &mut Transaction<'_>, version: &Version) -> Bytes {
     if version.is_null {
         transaction
             .push(Change::Put(transaction.key(NULLS, &[]), Row { time: version.sequence, ..Row::default() }));
@@ -192,11 +192,8 @@ fn add(transaction: &mut Transaction<'_>, version: &Version, content: Row) {
         value: encode(version),
         ..content
     };
-    let key = if version.is_marker {
-        place_among_others(transaction, version)
-    } else {
-        transaction.key(CURRENT, &[])
-    };
+    let key =
+        if version.is_marker { index_version(transaction, version) } else { transaction.key(CURRENT, &[]) };
     transaction.push(Change::Put(key, row));
     transaction.commit.adds = true;
 }
@@ -245,7 +242,7 @@ impl Store {
         bucket: &Bucket,
         name: &str,
         version: Version,
-        content: Staged,
+        content: UncommittedContent,
         condition: &Condition,
     ) -> Result<Version> {
         let unstamped = Version { id: self.io.draw(), ..version };
@@ -366,7 +363,7 @@ impl Store {
     }
 }
 
-impl Staged {
+impl UncommittedContent {
     pub(crate) fn lease_probe(&self, transaction: &Transaction<'_>) -> Vec<Probe> {
         self.lease.iter().map(|lease| Probe(transaction.key(TASKS, &[lease.id]), 1, Detail::Values)).collect()
     }

@@ -9,7 +9,7 @@ use crate::registry::key;
 use crate::store::{Store, Usage};
 
 /// A sum serves for so many milliseconds, or twenty times as long as it took.
-const COUNT_LIFE: u64 = 2000;
+const USAGE_TTL_MS: u64 = 2000;
 const COUNTED_MAX: usize = 10_000;
 
 impl Usage {
@@ -54,7 +54,7 @@ impl Store {
     }
 
     /// Refuses what [`Store::admit`] would, and counts nothing.
-    pub async fn check_room(&self, bucket: &Bucket, objects: u64, bytes: u64) -> Result<()> {
+    pub async fn check_quota(&self, bucket: &Bucket, objects: u64, bytes: u64) -> Result<()> {
         self.try_quotas(bucket, Usage { objects, bytes, shards: 0 }, false).await
     }
 
@@ -82,7 +82,7 @@ impl Store {
         let began = self.now();
         if self.counted.borrow().get(&key).is_none_or(|(until, _)| began >= *until) {
             let usage = count.await?;
-            let until = self.now() + COUNT_LIFE.max(20 * self.now().saturating_sub(began));
+            let until = self.now() + USAGE_TTL_MS.max(20 * self.now().saturating_sub(began));
             let mut counted = self.counted.borrow_mut();
             if counted.len() >= COUNTED_MAX {
                 counted.clear();

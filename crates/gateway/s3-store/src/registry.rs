@@ -75,7 +75,7 @@ impl Registry {
         Rc::new(Registry { io, pool, version: 0.into(), cache: RefCell::default(), waiting: None.into() })
     }
 
-    fn ask(&self, op: Op) -> Pending {
+    fn submit(&self, op: Op) -> Pending {
         request(&*self.io, Object::new(self.pool, OBJECT), op)
     }
 
@@ -94,22 +94,23 @@ impl Registry {
         let is_idle = self.waiting.borrow().is_none();
         self.waiting.borrow_mut().get_or_insert_default().push(pending.clone());
         if is_idle {
-            self.io.start(Box::pin(self.clone().ask_for_waiting()));
+            self.io.start(Box::pin(self.clone().refresh_for_waiters()));
         }
         unless_absent(pending.await)?.map(drop).ok_or(Error::Unprepared)
     }
 
-    async fn ask_for_waiting(self: Rc<Self>) {
+    async fn refresh_for_waiters(self: Rc<Self>) {
         while let Some(batch) = self.waiting.take().filter(|batch| !batch.is_empty()) {
             self.waiting.replace(Some(Vec::new()));
-            let version = self.ask(Op::read().stat()).await.map(|answer| self.advance(answer.user_version));
+            let version =
+                self.submit(Op::read().stat()).await.map(|answer| self.advance(answer.user_version));
             batch.iter().for_each(|pending| pending.resolve(version.map(|_| Answer::default())));
         }
     }
 
     /// A value, empty if there is none, and the registry's version.
     async fn read(&self, key: &str) -> Result<(Bytes, u64)> {
-        let Some(answer) = unless_absent(self.ask(Op::read().omap_get_by_keys(&key_set([key]))).await)?
+        let Some(answer) = unless_absent(self.submit(Op::read().omap_get_by_keys(&key_set([key]))).await)?
         else {
             return Ok(Default::default());
         };
@@ -143,7 +144,7 @@ impl Registry {
         let (mut all, mut after) = (Vec::new(), Bytes::from(format!("{prefix}{after}")));
         while all.len() < max {
             let op = Op::read().omap_get(&after, prefix.as_bytes(), PAGE.min((max - all.len()) as u64));
-            let answer = unless_absent(self.ask(op).await)?.ok_or(Error::Unprepared)?;
+            let answer = unless_absent(self.submit(op).await)?.ok_or(Error::Unprepared)?;
             let (page, has_more) = op::omap_pairs(&answer.output(0))?;
             for (key, value) in page {
                 let rest = String::from_utf8_lossy(key.get(prefix.len()..).unwrap_or_default());
@@ -163,7 +164,7 @@ impl Registry {
         mut change: impl AsyncFnMut(&mut Update<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
         loop {
-            let mut update = Update { registry: self, seen: BTreeMap::new(), written: BTreeMap::new() };
+            let mut update = Update { registry: self, read: BTreeMap::new(), written: BTreeMap::new() };
             let result = change(&mut update).await?;
             if update.commit().await? {
                 return Ok(result);
@@ -176,17 +177,17 @@ impl Registry {
 pub struct Update<'a> {
     registry: &'a Registry,
     /// An absent record is empty.
-    seen: BTreeMap<String, Bytes>,
+    read: BTreeMap<String, Bytes>,
     written: BTreeMap<String, Bytes>,
 }
 
 impl Update<'_> {
     /// A record, past the cache.
     pub async fn get<T: DeserializeOwned>(&mut self, key: &str) -> Result<Option<T>> {
-        if !self.seen.contains_key(key) {
-            self.seen.insert(key.to_owned(), self.registry.read(key).await?.0);
+        if !self.read.contains_key(key) {
+            self.read.insert(key.to_owned(), self.registry.read(key).await?.0);
         }
-        let bytes = self.written.get(key).unwrap_or(&self.seen[key]);
+        let bytes = self.written.get(key).unwrap_or(&self.read[key]);
         (!bytes.is_empty()).then(|| parse(bytes)).transpose()
     }
 
@@ -202,18 +203,18 @@ impl Update<'_> {
 
     async fn commit(mut self) -> Result<bool> {
         // Each write empties the caches of all gateways.
-        self.written.retain(|key, value| self.seen.get(key) != Some(value));
+        self.written.retain(|key, value| self.read.get(key) != Some(value));
         if self.written.is_empty() {
             return Ok(true);
         }
         let guard = |op: Op, (key, value): (&String, &Bytes)| op.cmp_omap(key.as_bytes(), Cmp::Eq, value);
-        let guarded = self.seen.iter().fold(Op::write().create(false), guard);
+        let guarded = self.read.iter().fold(Op::write().create(false), guard);
         let (removed, set): (Pairs, Pairs) = self
             .written
             .into_iter()
             .map(|(key, value)| (key.into(), value))
             .partition(|pair| pair.1.is_empty());
         let op = guarded.omap_set(&set).omap_remove(&removed.into_keys().collect());
-        Ok(unless_canceled(self.registry.ask(op).await)?)
+        Ok(unless_canceled(self.registry.submit(op).await)?)
     }
 }

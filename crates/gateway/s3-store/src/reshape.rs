@@ -58,7 +58,7 @@ impl Store {
     ) -> Result<bool> {
         let layout = Layout { generation: layout.generation + 1, ..layout };
         let op = call(Op::write(), "reshape", &Reshape { layout, require });
-        unless_overtaken(self.ask_shard(bucket, shard, op).await)
+        unless_overtaken(self.submit_to_shard(bucket, shard, op).await)
     }
 
     pub(crate) fn is_oversized(&self, counters: &Counters) -> bool {
@@ -109,7 +109,7 @@ impl Store {
         while has_more {
             let op = Op::read().omap_get_keys(&after, self.tuning.page_rows.into());
             let keys;
-            (keys, has_more) = op::omap_keys(&self.ask_shard(bucket, shard, op).await?.output(0))?;
+            (keys, has_more) = op::omap_keys(&self.submit_to_shard(bucket, shard, op).await?.output(0))?;
             after = keys.last().cloned().unwrap_or(after);
             let rows = keys.iter().filter(|key| key.first().is_some_and(|first| table::ALL.contains(first)));
             names.extend(rows.filter_map(|key| Some(key.slice(1..key.iter().position(|byte| *byte == 0)?))));
@@ -119,10 +119,14 @@ impl Store {
     }
 
     /// Waits for the next step of whoever is at work on a shard, and takes over if none comes.
-    pub(crate) async fn await_progress(&self, bucket: &Bucket, shard: u64, seen: &Layout) -> Result<()> {
+    pub(crate) async fn await_progress(&self, bucket: &Bucket, shard: u64, observed: &Layout) -> Result<()> {
         for wait in 1..=WAITS {
             self.io.pause(Duration::from_millis(1 << wait)).await;
-            if self.header(bucket, shard).await?.is_none_or(|now| now.layout.generation != seen.generation) {
+            if self
+                .header(bucket, shard)
+                .await?
+                .is_none_or(|now| now.layout.generation != observed.generation)
+            {
                 return Ok(());
             }
         }
@@ -140,7 +144,7 @@ impl Store {
             } else if layout.is_retired {
                 return Box::pin(self.absorb(bucket, shard, &layout)).await;
             } else if let Some((low, retired)) = &layout.absorbed {
-                unless_absent(self.ask_shard(bucket, *retired, Op::write().remove()).await)?;
+                unless_absent(self.submit_to_shard(bucket, *retired, Op::write().remove()).await)?;
                 self.remove_from_directory(bucket, low, *retired).await?;
                 self.reshape(bucket, shard, Layout { absorbed: None, ..layout }, Require::Nothing).await?;
             } else if let Some(split) = layout.split.clone() {
@@ -207,7 +211,7 @@ impl Store {
                 let scan =
                     Scan { prefix, after: after.clone(), max, detail: Detail::Payloads, ..Scan::default() };
                 let op = call(Op::read(), "read", &Read { position: cut.clone(), scans: vec![scan] });
-                let mut reply: Reply = match self.ask_shard(bucket, source.0, op).await {
+                let mut reply: Reply = match self.submit_to_shard(bucket, source.0, op).await {
                     Err(Errno::ESTALE | Errno::ENOENT) => return Ok(false),
                     answer => decode(&answer?.output(0))?,
                 };
@@ -222,7 +226,7 @@ impl Store {
                 // Forced: until the batch has moved, not even deletions could free space in it.
                 let op = Op::write().with_flags(OsdFlags::FULL_FORCE);
                 let op = call(op, "import", &Import { generation: target.1.generation, rows });
-                if !unless_overtaken(self.ask_shard(bucket, target.0, op).await)? {
+                if !unless_overtaken(self.submit_to_shard(bucket, target.0, op).await)? {
                     return Ok(false);
                 }
             }

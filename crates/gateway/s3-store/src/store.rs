@@ -162,13 +162,13 @@ impl Store {
         cfg!(feature = "planted") && self.tuning.bug == Some(bug)
     }
 
-    pub(crate) fn ask(&self, object: Object, op: Op) -> Pending {
+    pub(crate) fn submit(&self, object: Object, op: Op) -> Pending {
         request(&*self.io, object, op)
     }
 
     pub(crate) fn transfer(&self, object: Object, op: Op) -> Transfer {
         self.chunks_in_flight.update(|count| count + 1);
-        Transfer { pending: self.ask(object, op), count: self.chunks_in_flight.clone() }
+        Transfer { pending: self.submit(object, op), count: self.chunks_in_flight.clone() }
     }
 
     /// How many chunks a transfer may have in flight now.

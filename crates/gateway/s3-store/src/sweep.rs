@@ -52,7 +52,7 @@ impl Store {
     async fn claim(&self, job: &'static str, period: u64) -> Result<bool> {
         let object = Object::new(self.pool, SCHEDULE);
         let answer =
-            unless_absent(self.ask(object.clone(), Op::read().omap_get_by_keys(&key_set([job]))).await)?;
+            unless_absent(self.submit(object.clone(), Op::read().omap_get_by_keys(&key_set([job]))).await)?;
         let pairs = answer.map(|answer| op::pairs(&answer.output(0))).transpose()?;
         let last = pairs.and_then(|pairs| pairs.into_values().next()).unwrap_or_default();
         // A time far ahead was set by a wrong clock.
@@ -61,7 +61,7 @@ impl Store {
         }
         let op = Op::write().create(false).cmp_omap(job.as_bytes(), Cmp::Eq, &last);
         let now = Pairs::from([(job.into(), encode(&self.seconds()))]);
-        Ok(unless_canceled(self.ask(object, op.omap_set(&now)).await)?)
+        Ok(unless_canceled(self.submit(object, op.omap_set(&now)).await)?)
     }
 
     /// Works on each bucket. One that fails holds up no other; the last failure is the result.
@@ -145,7 +145,7 @@ impl Store {
         }
         // From the end, so that the rest can always be found.
         for shard in shards.into_iter().rev() {
-            unless_absent(self.ask_shard(&bucket, shard, Op::write().remove()).await)?;
+            unless_absent(self.submit_to_shard(&bucket, shard, Op::write().remove()).await)?;
         }
         let forget = async |update: &mut Update<'_>| {
             update.remove(&key);

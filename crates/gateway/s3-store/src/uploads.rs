@@ -6,7 +6,7 @@ use crate::records::Bucket;
 use crate::store::Store;
 use crate::transaction::{Probe, Rows, Transaction};
 use crate::version::{Attributes, Content, Owner, Part, Upload, Version, VersionId};
-use crate::writer::Staged;
+use crate::writer::UncommittedContent;
 use bytes::Bytes;
 use cls::s3::table::{PARTS, UPLOADS};
 use cls::s3::{Change, Detail, Row, Scan, decode, encode, key};
@@ -72,7 +72,7 @@ impl Store {
         bucket: &Bucket,
         name: &str,
         id: VersionId,
-        mut content: Staged,
+        mut content: UncommittedContent,
     ) -> Result<Part> {
         let Content::Parts(parts) = &mut content.content else { panic!("a part is never inline") };
         parts[0].modified = self.now();
@@ -162,7 +162,7 @@ impl Store {
                 transaction.push(change(key.clone()));
             }
             let mut version = self.stamped(bucket, Version { parts: parts.len() as u32, ..version });
-            let content = Staged { content: Content::Parts(parts), lease: None };
+            let content = UncommittedContent { content: Content::Parts(parts), lease: None };
             history.put(&mut transaction, &mut version, content.row(), condition)?;
             if transaction.commit().await? {
                 return Ok(version);

@@ -17,15 +17,15 @@ const CHUNKS_FIRST: u64 = 16;
 const HOLDS_AT_ONCE: usize = 16;
 
 /// Content that is durable, and waits for its commit. Dropped, it becomes garbage.
-pub struct Staged {
+pub struct UncommittedContent {
     pub(crate) content: Content,
     pub(crate) lease: Option<Lease>,
 }
 
-impl Staged {
+impl UncommittedContent {
     /// Content that lies in its index entry.
-    pub fn inline(bytes: Bytes) -> Staged {
-        Staged { content: Content::Inline(bytes), lease: None }
+    pub fn inline(bytes: Bytes) -> UncommittedContent {
+        UncommittedContent { content: Content::Inline(bytes), lease: None }
     }
 
     /// Whether it has gone to a data pool, which may have taken long.
@@ -100,17 +100,17 @@ impl Writer {
     }
 
     /// Ends a whole object. If it is small, it will lie in its index entry.
-    pub async fn finish(self, part: Part) -> Result<Staged> {
+    pub async fn finish(self, part: Part) -> Result<UncommittedContent> {
         let is_all_buffered = self.blob.length == 0;
         if is_all_buffered && self.buffer.len() <= self.store.tuning.inline_bytes {
-            return Ok(Staged::inline(self.buffer.freeze()));
+            return Ok(UncommittedContent::inline(self.buffer.freeze()));
         }
 
         self.finish_part(part).await
     }
 
     /// Ends a part of an upload.
-    pub async fn finish_part(mut self, part: Part) -> Result<Staged> {
+    pub async fn finish_part(mut self, part: Part) -> Result<UncommittedContent> {
         if !self.buffer.is_empty() {
             self.expected = Some(self.blob.length + self.buffer.len() as u64);
             self.flush().await?;
@@ -120,7 +120,7 @@ impl Writer {
         self.lease.drain(0).await?;
 
         let part = Part { blob: self.blob, holder: WRITER, ..part };
-        Ok(Staged { content: Content::Parts(vec![part]), lease: Some(self.lease) })
+        Ok(UncommittedContent { content: Content::Parts(vec![part]), lease: Some(self.lease) })
     }
 }
 
@@ -151,7 +151,12 @@ impl Store {
     }
 
     /// Content for a name that shares the blobs of another object. `None` if one has too many holders.
-    pub async fn share(&self, bucket: &Rc<Bucket>, name: &str, parts: &[Part]) -> Result<Option<Staged>> {
+    pub async fn share(
+        &self,
+        bucket: &Rc<Bucket>,
+        name: &str,
+        parts: &[Part],
+    ) -> Result<Option<UncommittedContent>> {
         let mut lease = Lease::new(self, bucket, name);
         // An object may have one blob twice, so each part has a holder of its own.
         let holder = |at: u64| lease.id.wrapping_add(at).max(WRITER + 1);
@@ -166,7 +171,7 @@ impl Store {
             lease.drain(0).await
         };
         match hold_all.await {
-            Ok(()) => Ok(Some(Staged { content: Content::Parts(parts), lease: Some(lease) })),
+            Ok(()) => Ok(Some(UncommittedContent { content: Content::Parts(parts), lease: Some(lease) })),
             Err(Error::Rados(Errno::EMLINK)) => Ok(None),
             Err(Error::Rados(Errno::ENOENT)) => Err(Error::DataGone),
             Err(e) => Err(e),

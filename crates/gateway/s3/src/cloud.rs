@@ -5,7 +5,7 @@ use anyhow::ensure;
 use cloud_api::IdOf;
 use cloud_api::identity::credentials::S3Signature;
 use cloud_api::identity::views::{Endpoint, Project, Role, Service, Token, User};
-use cloud_client::{Api, Auth, Error, Login, Named, Query, Resource, connect};
+use cloud_client::{Api, Auth, Error, Named, Openrc, Query, Resource, connect};
 use s3_core::{
     CLOUD_SECRET, CloudError, CloudLink, CloudResult, CloudUser, SWIFT_ROOT, SignedText, Transport,
 };
@@ -104,7 +104,7 @@ async fn ensure_one<R: Resource>(api: &Api, query: Query<'_>, fields: Value) -> 
 }
 
 /// Makes the gateways' user, with its role. It keeps the password of the `old` link, if that is its own.
-async fn ensure_user(login: &Login, api: &Api, old: Option<&CloudLink>) -> anyhow::Result<CloudLink> {
+async fn ensure_user(login: &Openrc, api: &Api, old: Option<&CloudLink>) -> anyhow::Result<CloudLink> {
     let fields = json!({"name": "service", "domain_id": "default"});
     let project =
         ensure_one::<Project>(api, &[("name", "service"), ("domain_id", "default")], fields).await?;
@@ -169,7 +169,7 @@ impl Session {
         });
         ensure!(is_url, "the endpoint {endpoint:?} is not https://HOST:PORT");
 
-        let login = Login::read(openrc)?;
+        let login = Openrc::read(openrc)?;
         let api = login.open().await?;
         let old: Option<CloudLink> =
             self.secret(CLOUD_SECRET).await?.map(serde_json::from_value).transpose()?;

@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use http::{Bounds, DiscardLimit, Handler, Head, Limits, Peer, Responder, Server};
 use http_core::Answer;
 use runtime::Service;
-use runtime::daemon::{self, Ask};
+use runtime::daemon::{self, DaemonSignal};
 use s3_core::{Gateway, Rates, Request, Settings, Shared};
 use std::net::{IpAddr, TcpListener};
 use std::rc::Rc;
@@ -192,8 +192,8 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
     while running > 0 {
         tokio::select! {
             end = ends.recv() => running -= end.unwrap_or(Err(anyhow!("a thread has ended"))).map(|()| 1)?,
-            ask = service.next_signal() => {
-                deadline = deadline.or((ask != Ask::Reopen).then(|| Instant::now() + 2 * DRAIN));
+            signal = service.next_signal() => {
+                deadline = deadline.or((signal != DaemonSignal::Reopen).then(|| Instant::now() + 2 * DRAIN));
                 tell.send_replace(deadline.is_some());
             }
             () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => break,

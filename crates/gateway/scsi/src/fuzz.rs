@@ -24,7 +24,7 @@ struct Rig {
     tasks: BTreeMap<Task, Bytes>,
     ios: VecDeque<(IoId, Io)>,
     /// The status and sense of each response, with the operation code that was sent last.
-    seen: Vec<u64>,
+    responses: Vec<u64>,
     opcode: u8,
 }
 
@@ -55,7 +55,8 @@ impl Rig {
                 Output::Response(response) => {
                     assert!(response.data.len() <= MAX_TRANSFER as usize);
                     let sense = response.sense.get(12..).map_or(0, |s| number(&s[..s.len().min(6)]));
-                    self.seen.push(u64::from(self.opcode) << 56 | (response.status as u64) << 48 | sense);
+                    self.responses
+                        .push(u64::from(self.opcode) << 56 | (response.status as u64) << 48 | sense);
                 }
                 Output::Aborted(_) | Output::Managed(_) => {}
             }
@@ -88,7 +89,8 @@ impl Rig {
 /// Runs a series of commands, management functions and logouts from four nexuses. Gives what they were told.
 pub fn fuzz_commands(mut input: &[u8]) -> Vec<u64> {
     let disk = disk(&Bytes::new()).expect("nothing is stored");
-    let mut rig = Rig { disk, tasks: BTreeMap::new(), ios: VecDeque::new(), seen: Vec::new(), opcode: 0 };
+    let mut rig =
+        Rig { disk, tasks: BTreeMap::new(), ios: VecDeque::new(), responses: Vec::new(), opcode: 0 };
     let mut nexuses: Vec<Nexus> = (0..4).map(|index| rig.login(index)).collect();
     while let Some((head, rest)) = input.split_first_chunk::<HEAD>() {
         let data;
@@ -118,9 +120,9 @@ pub fn fuzz_commands(mut input: &[u8]) -> Vec<u64> {
         rig.complete(false);
     }
     assert!(rig.tasks.keys().all(|&task| !rig.disk.has_task(task)), "every command ends");
-    rig.seen.sort_unstable();
-    rig.seen.dedup();
-    rig.seen
+    rig.responses.sort_unstable();
+    rig.responses.dedup();
+    rig.responses
 }
 
 /// Loads stored reservations, and asks for their reports.

@@ -186,7 +186,7 @@ impl Reservations {
                 }
             }
             Action::Clear => {
-                plan.tell_others(port, Sense::RESERVATIONS_PREEMPTED);
+                plan.notify_others(port, Sense::RESERVATIONS_PREEMPTED);
                 plan.next.keys.clear();
                 plan.next.reservation = None;
             }
@@ -252,14 +252,14 @@ impl Reservations {
 }
 
 impl Plan {
-    fn tell_others(&mut self, port: &str, sense: Sense) {
+    fn notify_others(&mut self, port: &str, sense: Sense) {
         let others = self.next.keys.keys().filter(|other| *other != port);
         self.attentions.extend(others.map(|other| (other.clone(), sense)));
     }
 
     fn release(&mut self, port: &str) {
         if self.next.reservation.take().is_some_and(|held| held.kind.admits_registrants()) {
-            self.tell_others(port, Sense::RESERVATIONS_RELEASED);
+            self.notify_others(port, Sense::RESERVATIONS_RELEASED);
         }
     }
 
@@ -311,7 +311,7 @@ impl Plan {
             let kind = change.kind()?;
             self.next.reservation = Some(Reservation { kind, port: port.into() });
             if kind != old {
-                self.tell_others(port, Sense::RESERVATIONS_RELEASED);
+                self.notify_others(port, Sense::RESERVATIONS_RELEASED);
             }
         }
         if abort {

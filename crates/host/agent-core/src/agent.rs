@@ -13,14 +13,14 @@
 use crate::describe::{Storage, id, secrets};
 use crate::disk_copy::Copies;
 use crate::migration::{Migration, Side};
-use crate::next::{Known, Next, Plugged, is_done, next, told};
+use crate::next::{Known, Next, Plugged, is_done, next, power_state};
 use crate::secrets::Secrets;
 use crate::transfer::{Action, Lane, View};
 use host_state::migration::{self as wire, PeerRequest, PeerResponse};
 use host_state::source::DiskSource;
-use host_state::{Power, Seen, Server, Wanted};
+use host_state::{DesiredHostState, ObservedServer, Power, Server};
 
-use libvirt_core::{Event, Fault, Lifecycle, Observed, Order, Outcome, Report, State, Ticket};
+use libvirt_core::{Event, Fault, Lifecycle, Observed, Outcome, Report, State, Ticket, VirtCommand};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
@@ -29,11 +29,11 @@ use uuid::Uuid;
 const WAIT: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// All domains are looked at this often, whatever events say.
-const LOOK: Duration = Duration::from_secs(60);
+const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A try that did not work.
 #[derive(Clone, Debug)]
-struct Trouble {
+struct Backoff {
     why: String,
     tries: u32,
     again: Duration,
@@ -41,8 +41,8 @@ struct Trouble {
 
 /// One server.
 #[derive(Debug)]
-struct Place {
-    wanted: Server,
+struct ServerState {
+    desired: Server,
     known: Known,
     /// The domain may not be as it is known. It gets no order before the next look.
     is_unsure: bool,
@@ -53,11 +53,11 @@ struct Place {
     busy_device: bool,
     /// The guest was asked to shut down. It may do that long after the order has failed.
     was_stopped: bool,
-    trouble: Option<Trouble>,
+    backoff: Option<Backoff>,
     /// Devices that did not come or go, until they are tried again.
-    stubborn: BTreeMap<String, Trouble>,
+    device_backoffs: BTreeMap<String, Backoff>,
     /// The last news of it for the cloud.
-    told: Option<Seen>,
+    last_report: Option<ObservedServer>,
     migration: Option<Migration>,
     copies: Copies,
 }
@@ -65,9 +65,9 @@ struct Place {
 /// The purpose of an order.
 #[derive(Debug)]
 enum Purpose {
-    Look,
+    ListDomains,
     Secret(Uuid),
-    Power(Uuid, PowerOrder, u64),
+    Power(Uuid, PowerAction, u64),
     Device(Uuid, String, Plugged),
     /// With the new image.
     Copy(Uuid, String),
@@ -76,7 +76,7 @@ enum Purpose {
 }
 /// The effect of a power order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum PowerOrder {
+enum PowerAction {
     Define,
     Start,
     Restore,
@@ -90,16 +90,16 @@ enum PowerOrder {
 #[derive(Debug)]
 pub struct Agent {
     storage: Storage,
-    places: BTreeMap<Uuid, Place>,
+    servers: BTreeMap<Uuid, ServerState>,
     secrets: Secrets,
     tickets: BTreeMap<Ticket, Purpose>,
     last: Ticket,
-    orders: VecDeque<(Ticket, Order)>,
+    commands: VecDeque<(Ticket, VirtCommand)>,
     peer_requests: VecDeque<(Ticket, wire::Migration, PeerRequest)>,
     peer_responses: VecDeque<(u64, PeerResponse)>,
     /// The time of the next look.
-    look_at: Duration,
-    is_looking: bool,
+    resync_at: Duration,
+    is_listing: bool,
 }
 
 impl Agent {
@@ -107,15 +107,15 @@ impl Agent {
     pub fn new(storage: Storage) -> Agent {
         Agent {
             storage,
-            places: BTreeMap::new(),
+            servers: BTreeMap::new(),
             secrets: Secrets::default(),
             tickets: BTreeMap::new(),
             last: 0,
-            orders: VecDeque::new(),
+            commands: VecDeque::new(),
             peer_requests: VecDeque::new(),
             peer_responses: VecDeque::new(),
-            look_at: Duration::ZERO,
-            is_looking: false,
+            resync_at: Duration::ZERO,
+            is_listing: false,
         }
     }
 
@@ -125,49 +125,49 @@ impl Agent {
     }
 
     /// The cloud says all that there should be.
-    pub fn wanted(&mut self, now: Duration, wanted: Wanted) {
+    pub fn set_desired(&mut self, now: Duration, desired: DesiredHostState) {
         let mut named = BTreeSet::new();
-        for s in wanted.servers {
+        for s in desired.servers {
             let uuid = id(&s.id);
             named.insert(uuid);
 
-            match self.places.get_mut(&uuid) {
-                Some(place) => {
-                    if place.wanted.wish != s.wish {
+            match self.servers.get_mut(&uuid) {
+                Some(server) => {
+                    if server.desired.revision != s.revision {
                         // (A new wish is tried at once.)
-                        (place.trouble, place.stubborn) = (None, BTreeMap::new());
+                        (server.backoff, server.device_backoffs) = (None, BTreeMap::new());
                     }
                     // The cloud may want a removal confirmed again: for a fence, or it has not listened.
-                    place.told.take_if(|_| s.wish == u64::MAX);
+                    server.last_report.take_if(|_| s.revision == u64::MAX);
                     let has = |id: &String| devices(&s).any(|(other, _)| other == id);
-                    place.known.devices.retain(|id, _| has(id));
-                    place.stubborn.retain(|id, _| has(id));
-                    place.wanted = s;
+                    server.known.devices.retain(|id, _| has(id));
+                    server.device_backoffs.retain(|id, _| has(id));
+                    server.desired = s;
                 }
                 None => {
-                    self.look_at = now;
+                    self.resync_at = now;
                     let known = Known { started: s.started, ..Known::default() };
-                    let place = Place {
-                        wanted: s,
+                    let server = ServerState {
+                        desired: s,
                         known,
                         is_unsure: true,
                         known_at: self.last,
                         busy: false,
                         busy_device: false,
                         was_stopped: false,
-                        trouble: None,
-                        stubborn: BTreeMap::new(),
-                        told: None,
+                        backoff: None,
+                        device_backoffs: BTreeMap::new(),
+                        last_report: None,
                         migration: None,
                         copies: Copies::default(),
                     };
-                    self.places.insert(uuid, place);
+                    self.servers.insert(uuid, server);
                 }
             }
         }
         // (The cloud names a server until the host has said that it is gone.)
-        self.places.retain(|uuid, place| named.contains(uuid) || place.busy || place.busy_device);
-        self.secrets.update(self.places.values().flat_map(|place| secrets(&self.storage, &place.wanted)));
+        self.servers.retain(|uuid, server| named.contains(uuid) || server.busy || server.busy_device);
+        self.secrets.update(self.servers.values().flat_map(|server| secrets(&self.storage, &server.desired)));
         self.tick(now);
     }
 
@@ -175,56 +175,56 @@ impl Agent {
     pub fn report(&mut self, now: Duration, report: Report) {
         match report {
             Report::Connected(_) => {
-                self.look_at = now;
+                self.resync_at = now;
                 self.secrets.reconnected();
             }
             Report::Lost(_) => {}
-            Report::News(Event::Lifecycle(domain, what)) => self.lived(domain.uuid, what),
-            Report::News(Event::BlockJob(domain, ..)) => {
-                self.places.get_mut(&domain.uuid).into_iter().for_each(|place| place.copies.wake());
+            Report::Event(Event::Lifecycle(domain, what)) => self.handle_lifecycle(domain.uuid, what),
+            Report::Event(Event::BlockJob(domain, ..)) => {
+                self.servers.get_mut(&domain.uuid).into_iter().for_each(|server| server.copies.wake());
             }
-            Report::News(_) => {}
+            Report::Event(_) => {}
             Report::Done(ticket, result) => self.done(now, ticket, result),
         }
         self.tick(now);
     }
 
-    fn saw(&mut self, now: Duration, look: Ticket, domains: &[Observed]) {
+    fn handle_domains(&mut self, now: Duration, list_ticket: Ticket, domains: &[Observed]) {
         let states: BTreeMap<Uuid, State> = domains.iter().map(|d| (d.uuid, d.state)).collect();
-        for (uuid, place) in self.places.iter_mut().filter(|(_, p)| !p.busy) {
-            if look <= place.known_at {
-                if place.is_unsure {
-                    self.look_at = now;
+        for (uuid, server) in self.servers.iter_mut().filter(|(_, p)| !p.busy) {
+            if list_ticket <= server.known_at {
+                if server.is_unsure {
+                    self.resync_at = now;
                 }
                 continue;
             }
-            place.known.set(states.get(uuid).copied());
-            place.is_unsure = false;
-            if is_done(&place.wanted, &place.known) {
-                place.trouble = None;
+            server.known.set(states.get(uuid).copied());
+            server.is_unsure = false;
+            if is_done(&server.desired, &server.known) {
+                server.backoff = None;
             }
         }
     }
 
-    fn lived(&mut self, uuid: Uuid, what: Lifecycle) {
-        let Some(place) = self.places.get_mut(&uuid) else { return };
-        place.known_at = self.last;
-        let known = &mut place.known;
+    fn handle_lifecycle(&mut self, uuid: Uuid, what: Lifecycle) {
+        let Some(server) = self.servers.get_mut(&uuid) else { return };
+        server.known_at = self.last;
+        let known = &mut server.known;
         match what {
-            Lifecycle::Stopped | Lifecycle::Crashed if !place.busy => {
+            Lifecycle::Stopped | Lifecycle::Crashed if !server.busy => {
                 // (Nobody asked for it: the guest shut down.)
                 if known.state.is_some_and(State::is_active)
-                    && is_done(&place.wanted, known)
-                    && !place.was_stopped
-                    && place.migration.as_ref().is_none_or(Migration::has_guest)
+                    && is_done(&server.desired, known)
+                    && !server.was_stopped
+                    && server.migration.as_ref().is_none_or(Migration::has_guest)
                 {
-                    known.ended_at = Some(place.wanted.wish);
+                    known.ended_at = Some(server.desired.revision);
                 }
                 known.set(Some(State::Off));
             }
-            Lifecycle::Suspended if !place.busy => known.set(Some(State::Paused)),
-            Lifecycle::Resumed if !place.busy => known.set(Some(State::Running)),
-            Lifecycle::Undefined if !place.busy && !known.state.is_some_and(State::is_active) => {
+            Lifecycle::Suspended if !server.busy => known.set(Some(State::Paused)),
+            Lifecycle::Resumed if !server.busy => known.set(Some(State::Running)),
+            Lifecycle::Undefined if !server.busy && !known.state.is_some_and(State::is_active) => {
                 known.set(None)
             }
             _ => {}
@@ -233,60 +233,60 @@ impl Agent {
 
     fn done(&mut self, now: Duration, ticket: Ticket, result: Result<Outcome, Fault>) {
         match self.tickets.remove(&ticket) {
-            Some(Purpose::Look) => {
-                self.is_looking = false;
+            Some(Purpose::ListDomains) => {
+                self.is_listing = false;
                 match result {
-                    Ok(Outcome::Domains(domains)) => self.saw(now, ticket, &domains),
-                    _ => self.look_at = now + WAIT,
+                    Ok(Outcome::Domains(domains)) => self.handle_domains(now, ticket, &domains),
+                    _ => self.resync_at = now + WAIT,
                 }
             }
             Some(Purpose::Secret(uuid)) => self.secrets.done(now, uuid, result.is_ok()),
-            Some(Purpose::Power(uuid, what, wish)) => {
-                let Some(place) = self.places.get_mut(&uuid) else { return };
-                (place.busy, place.known_at) = (false, self.last);
+            Some(Purpose::Power(uuid, what, revision)) => {
+                let Some(server) = self.servers.get_mut(&uuid) else { return };
+                (server.busy, server.known_at) = (false, self.last);
                 match result {
                     Ok(_) => {
-                        place.trouble = None;
-                        place.did(what, wish);
+                        server.backoff = None;
+                        server.record_done(what, revision);
                     }
                     Err(fault) => {
                         // (It may have worked all the same: a look tells.)
-                        place.trouble = Some(Trouble::after(place.trouble.as_ref(), now, &fault));
-                        (place.is_unsure, self.look_at) = (true, now);
+                        server.backoff = Some(Backoff::after(server.backoff.as_ref(), now, &fault));
+                        (server.is_unsure, self.resync_at) = (true, now);
                     }
                 }
             }
             Some(Purpose::Device(uuid, device, then)) => {
-                let Some(place) = self.places.get_mut(&uuid) else { return };
-                place.busy_device = false;
+                let Some(server) = self.servers.get_mut(&uuid) else { return };
+                server.busy_device = false;
                 // (The order changes the definition, too.)
-                place.known.defined = 0;
+                server.known.defined = 0;
                 match result {
                     Ok(_) => {
-                        place.stubborn.remove(&device);
-                        place.known.devices.insert(device, then);
+                        server.device_backoffs.remove(&device);
+                        server.known.devices.insert(device, then);
                     }
                     Err(fault) => {
-                        let trouble = Trouble::after(place.stubborn.get(&device), now, &fault);
-                        place.stubborn.insert(device, trouble);
+                        let backoff = Backoff::after(server.device_backoffs.get(&device), now, &fault);
+                        server.device_backoffs.insert(device, backoff);
                     }
                 }
             }
             Some(Purpose::Copy(uuid, image)) => {
-                let Some(place) = self.places.get_mut(&uuid) else { return };
-                if place.copies.done(now, &image, result) {
+                let Some(server) = self.servers.get_mut(&uuid) else { return };
+                if server.copies.done(now, &image, result) {
                     // libvirt writes a pivot into the definition, and the cloud may still want the old image.
-                    place.known.defined = 0;
-                    (place.is_unsure, place.known_at, self.look_at) = (true, self.last, now);
+                    server.known.defined = 0;
+                    (server.is_unsure, server.known_at, self.resync_at) = (true, self.last, now);
                 }
             }
             Some(Purpose::Migration(uuid, id, lane)) => {
-                let Some(place) = self.places.get_mut(&uuid) else { return };
-                if let Some(migration) = place.migration.as_mut().filter(|m| m.id == id) {
+                let Some(server) = self.servers.get_mut(&uuid) else { return };
+                if let Some(migration) = server.migration.as_mut().filter(|m| m.id == id) {
                     migration.done(now, lane, result);
                 }
                 if lane == Lane::Main {
-                    (place.is_unsure, place.known_at, self.look_at) = (true, self.last, now);
+                    (server.is_unsure, server.known_at, self.resync_at) = (true, self.last, now);
                 }
             }
             None => {}
@@ -295,7 +295,7 @@ impl Agent {
 
     /// A request of a migration's source. The shell has checked its secret. The response has the same token.
     pub fn peer_request(&mut self, now: Duration, token: u64, request: PeerRequest) {
-        let mut migrations = self.places.values_mut().filter_map(|place| place.migration.as_mut());
+        let mut migrations = self.servers.values_mut().filter_map(|server| server.migration.as_mut());
         match migrations.find(|m| m.id == request.migration).map(|m| &mut m.side) {
             Some(Side::Target(target)) => target.request(token, request.step),
             _ => self.peer_responses.push_back((token, PeerResponse::Unknown)),
@@ -306,7 +306,7 @@ impl Agent {
     /// The target's response to a request, or the reason why there is none.
     pub fn peer_response(&mut self, now: Duration, ticket: Ticket, response: Result<PeerResponse, String>) {
         if let Some(Purpose::Migration(uuid, id, _)) = self.tickets.remove(&ticket)
-            && let Some(migration) = self.places.get_mut(&uuid).and_then(|place| place.migration.as_mut())
+            && let Some(migration) = self.servers.get_mut(&uuid).and_then(|server| server.migration.as_mut())
             && migration.id == id
             && let Side::Source(source) = &mut migration.side
         {
@@ -318,18 +318,18 @@ impl Agent {
     /// Takes each migration as far as it goes.
     fn migrate(&mut self, now: Duration) {
         let lacks_secrets = self.secrets.are_pending();
-        for (uuid, place) in &mut self.places {
-            while let Some((id, action)) = place.poll_migration(now, &self.storage, lacks_secrets) {
+        for (uuid, server) in &mut self.servers {
+            while let Some((id, action)) = server.poll_migration(now, &self.storage, lacks_secrets) {
                 let mut ticket = |lane| {
                     self.last += 1;
                     self.tickets.insert(self.last, Purpose::Migration(*uuid, id.clone(), lane));
                     self.last
                 };
                 match action {
-                    Action::Order(lane, order) => self.orders.push_back((ticket(lane), order)),
+                    Action::Command(lane, command) => self.commands.push_back((ticket(lane), command)),
                     Action::Request(step) => {
                         let part =
-                            place.wanted.migration.clone().expect("a side asks only while it has a part");
+                            server.desired.migration.clone().expect("a side asks only while it has a part");
                         let ticket = ticket(Lane::Main);
                         self.peer_requests.push_back((ticket, part, PeerRequest { migration: id, step }));
                     }
@@ -339,80 +339,85 @@ impl Agent {
         }
     }
 
-    fn order(&mut self, purpose: Purpose, order: Order) {
+    fn enqueue(&mut self, purpose: Purpose, command: VirtCommand) {
         self.last += 1;
         self.tickets.insert(self.last, purpose);
-        self.orders.push_back((self.last, order));
+        self.commands.push_back((self.last, command));
     }
 
     /// Time passes.
     pub fn tick(&mut self, now: Duration) {
         // First, so that no look delays a step within the guest's pause.
         self.migrate(now);
-        if now >= self.look_at && !self.is_looking {
-            (self.is_looking, self.look_at) = (true, now + LOOK);
-            self.order(Purpose::Look, Order::Observe);
+        if now >= self.resync_at && !self.is_listing {
+            (self.is_listing, self.resync_at) = (true, now + RESYNC_INTERVAL);
+            self.enqueue(Purpose::ListDomains, VirtCommand::Observe);
         }
 
         let secrets = self.secrets.poll(now).into_iter();
-        let mut all: Vec<_> = secrets.map(|(uuid, order)| (Purpose::Secret(uuid), order)).collect();
+        let mut all: Vec<_> = secrets.map(|(uuid, command)| (Purpose::Secret(uuid), command)).collect();
         let lacks_secrets = self.secrets.are_pending();
-        for (uuid, place) in &mut self.places {
-            place.copies.follow(&place.wanted, &place.known);
-            let waits = place.trouble.as_ref().is_some_and(|t| now < t.again);
-            if place.busy
-                || place.is_unsure
+        for (uuid, server) in &mut self.servers {
+            server.copies.follow(&server.desired, &server.known);
+            let waits = server.backoff.as_ref().is_some_and(|t| now < t.again);
+            if server.busy
+                || server.is_unsure
                 || waits
-                || place.migration.as_ref().is_some_and(Migration::holds)
+                || server.migration.as_ref().is_some_and(Migration::holds)
             {
                 continue;
             }
-            let stubborn = &place.stubborn;
-            let skip = |device: &str| stubborn.get(device).is_some_and(|t| now < t.again);
-            match next(&self.storage, &place.wanted, &place.known, &skip) {
+            let device_backoffs = &server.device_backoffs;
+            let skip = |device: &str| device_backoffs.get(device).is_some_and(|t| now < t.again);
+            match next(&self.storage, &server.desired, &server.known, &skip) {
                 Next::Nothing => {}
-                Next::Power(order) | Next::Device(_, _, order)
-                    if !place.copies.allows(&order, &place.known) => {}
-                Next::Power(Order::Start(_) | Order::Restore(_)) | Next::Device(_, _, Order::Attach(..))
+                Next::Power(command) | Next::Device(_, _, command)
+                    if !server.copies.allows(&command, &server.known) => {}
+                Next::Power(VirtCommand::Start(_) | VirtCommand::Restore(_))
+                | Next::Device(_, _, VirtCommand::Attach(..))
                     if lacks_secrets => {}
                 // (An order for a device would change the new definition, or miss the saved guest.)
-                Next::Power(Order::Define(_) | Order::Start(_) | Order::Save(_) | Order::Restore(_))
-                    if place.busy_device => {}
-                Next::Power(order) => {
-                    place.busy = true;
-                    let what = PowerOrder::of(&order);
+                Next::Power(
+                    VirtCommand::Define(_)
+                    | VirtCommand::Start(_)
+                    | VirtCommand::Save(_)
+                    | VirtCommand::Restore(_),
+                ) if server.busy_device => {}
+                Next::Power(command) => {
+                    server.busy = true;
+                    let what = PowerAction::of(&command);
                     match what {
-                        PowerOrder::Stop => place.was_stopped = true,
+                        PowerAction::Stop => server.was_stopped = true,
                         // (Any guest that runs from now on is a new one.)
-                        PowerOrder::Start | PowerOrder::Restore => {
-                            (place.known.started, place.was_stopped) = (place.wanted.start, false)
+                        PowerAction::Start | PowerAction::Restore => {
+                            (server.known.started, server.was_stopped) = (server.desired.start, false)
                         }
                         _ => {}
                     }
-                    all.push((Purpose::Power(*uuid, what, place.wanted.wish), order));
+                    all.push((Purpose::Power(*uuid, what, server.desired.revision), command));
                 }
-                Next::Device(..) if place.busy_device => {}
-                Next::Device(device, then, order) => {
-                    place.busy_device = true;
-                    place.known.devices.remove(&device);
-                    all.push((Purpose::Device(*uuid, device, then), order));
+                Next::Device(..) if server.busy_device => {}
+                Next::Device(device, then, command) => {
+                    server.busy_device = true;
+                    server.known.devices.remove(&device);
+                    all.push((Purpose::Device(*uuid, device, then), command));
                 }
             }
         }
         // Behind the other orders: a disk must have grown before it is copied.
-        for (uuid, place) in &mut self.places {
-            let is_idle = !place.is_unsure && !place.busy && !place.busy_device && !lacks_secrets;
-            let idle = is_idle.then_some(&place.known);
-            while let Some((image, copy)) = place.copies.poll(now, &self.storage, &place.wanted, idle) {
-                all.push((Purpose::Copy(*uuid, image), Order::Copy(*uuid, Box::new(copy))));
+        for (uuid, server) in &mut self.servers {
+            let is_idle = !server.is_unsure && !server.busy && !server.busy_device && !lacks_secrets;
+            let idle = is_idle.then_some(&server.known);
+            while let Some((image, copy)) = server.copies.poll(now, &self.storage, &server.desired, idle) {
+                all.push((Purpose::Copy(*uuid, image), VirtCommand::Copy(*uuid, Box::new(copy))));
             }
         }
-        all.into_iter().for_each(|(purpose, order)| self.order(purpose, order));
+        all.into_iter().for_each(|(purpose, command)| self.enqueue(purpose, command));
     }
 
     /// An order for the hypervisor.
-    pub fn poll_order(&mut self) -> Option<(Ticket, Order)> {
-        self.orders.pop_front()
+    pub fn poll_command(&mut self) -> Option<(Ticket, VirtCommand)> {
+        self.commands.pop_front()
     }
 
     /// A request for the target of this migration. [`Agent::peer_response`] must follow, at worst with a
@@ -428,36 +433,38 @@ impl Agent {
 
     /// News for the cloud: servers that are not as it was told last. The caller keeps them until the cloud
     /// has heard them.
-    pub fn poll_news(&mut self) -> Vec<Seen> {
-        let mut news = Vec::new();
-        for place in self.places.values_mut() {
-            let migration = place.migration.as_ref().and_then(Migration::report);
-            let seen = match &place.told {
-                _ if !place.is_unsure => Seen { migration, ..place.seen() },
+    pub fn poll_reports(&mut self) -> Vec<ObservedServer> {
+        let mut reports = Vec::new();
+        for server in self.servers.values_mut() {
+            let migration = server.migration.as_ref().and_then(Migration::report);
+            let observed = match &server.last_report {
+                _ if !server.is_unsure => ObservedServer { migration, ..server.observed() },
                 // The other host must not wait for a libvirt that is away.
-                Some(told) if told.migration != migration => Seen { migration, ..told.clone() },
+                Some(last_report) if last_report.migration != migration => {
+                    ObservedServer { migration, ..last_report.clone() }
+                }
                 _ => continue,
             };
-            if place.told.as_ref() != Some(&seen) {
-                place.told = Some(seen.clone());
-                news.push(seen);
+            if server.last_report.as_ref() != Some(&observed) {
+                server.last_report = Some(observed.clone());
+                reports.push(observed);
             }
         }
-        news
+        reports
     }
 
     /// When [`Agent::tick`] is wanted next, if no report comes before.
     pub fn wake_at(&self, now: Duration) -> Duration {
-        let tries = self.places.values().flat_map(|p| p.trouble.iter().chain(p.stubborn.values()));
-        let migrations = self.places.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
-        let copies = self.places.values().flat_map(|p| p.copies.due());
+        let tries = self.servers.values().flat_map(|p| p.backoff.iter().chain(p.device_backoffs.values()));
+        let migrations = self.servers.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
+        let copies = self.servers.values().flat_map(|p| p.copies.due());
         let times = tries
             .map(|t| t.again)
             .chain(migrations)
             .chain(copies)
             .chain(self.secrets.retries())
-            .chain([self.look_at]);
-        times.filter(|at| *at > now).min().unwrap_or(now + LOOK)
+            .chain([self.resync_at]);
+        times.filter(|at| *at > now).min().unwrap_or(now + RESYNC_INTERVAL)
     }
 }
 
@@ -466,24 +473,24 @@ fn devices(s: &Server) -> impl Iterator<Item = (&String, bool)> {
     s.disks.iter().map(|d| (&d.id, d.leaves)).chain(s.ports.iter().map(|p| (&p.id, p.leaves)))
 }
 
-impl Trouble {
-    fn after(before: Option<&Trouble>, now: Duration, fault: &Fault) -> Trouble {
+impl Backoff {
+    fn after(before: Option<&Backoff>, now: Duration, fault: &Fault) -> Backoff {
         let tries = before.map_or(0, |t| t.tries) + 1;
         let wait = (WAIT * 2u32.saturating_pow((tries - 1).min(8))).min(WAIT_MAX);
-        Trouble { why: fault.to_string(), tries, again: now + wait }
+        Backoff { why: fault.to_string(), tries, again: now + wait }
     }
 }
 
-impl PowerOrder {
-    fn of(order: &Order) -> PowerOrder {
-        match order {
-            Order::Define(_) => PowerOrder::Define,
-            Order::Start(_) => PowerOrder::Start,
-            Order::Restore(_) => PowerOrder::Restore,
-            Order::Remove(_) => PowerOrder::Remove,
-            Order::Pause(_) => PowerOrder::Pause,
-            Order::Resume(_) => PowerOrder::Resume,
-            _ => PowerOrder::Stop,
+impl PowerAction {
+    fn of(command: &VirtCommand) -> PowerAction {
+        match command {
+            VirtCommand::Define(_) => PowerAction::Define,
+            VirtCommand::Start(_) => PowerAction::Start,
+            VirtCommand::Restore(_) => PowerAction::Restore,
+            VirtCommand::Remove(_) => PowerAction::Remove,
+            VirtCommand::Pause(_) => PowerAction::Pause,
+            VirtCommand::Resume(_) => PowerAction::Resume,
+            _ => PowerAction::Stop,
         }
     }
 }
@@ -501,7 +508,7 @@ impl Known {
     }
 }
 
-impl Place {
+impl ServerState {
     /// The next action of its migration, with the migration's id. One is over before the next begins.
     fn poll_migration(
         &mut self,
@@ -510,22 +517,22 @@ impl Place {
         lacks_secrets: bool,
     ) -> Option<(String, Action)> {
         loop {
-            let wanted = self.wanted.migration.as_ref();
+            let desired = self.desired.migration.as_ref();
             if self.migration.is_none() {
-                self.migration = Some(Migration::new(wanted?));
+                self.migration = Some(Migration::new(desired?));
             }
             let migration = self.migration.as_mut()?;
-            let part = wanted.filter(|part| part.id == migration.id);
+            let part = desired.filter(|part| part.id == migration.id);
             if part.is_some_and(|part| part.role == wire::Role::Target) {
                 // The source lets only a guest go that has its last start.
-                self.known.started = self.wanted.start;
+                self.known.started = self.desired.start;
             }
             // A target is not ready before libvirt has the keys of the guest's disks, and they work.
-            let lacks_logins = !self.wanted.disk_sources().all(DiskSource::is_ready);
+            let lacks_logins = !self.desired.disk_sources().all(DiskSource::is_ready);
             let is_early = (lacks_secrets || lacks_logins) && matches!(migration.side, Side::Target(_));
             let known =
                 (!self.is_unsure && !self.busy && !self.busy_device && !is_early).then_some(&self.known);
-            if let Some(action) = migration.poll(now, &View { storage, server: &self.wanted, part, known }) {
+            if let Some(action) = migration.poll(now, &View { storage, server: &self.desired, part, known }) {
                 return Some((migration.id.clone(), action));
             }
             if part.is_some() || !migration.is_over() {
@@ -536,37 +543,37 @@ impl Place {
     }
 
     /// An order was carried out that was given for this wish.
-    fn did(&mut self, what: PowerOrder, wish: u64) {
+    fn record_done(&mut self, what: PowerAction, revision: u64) {
         let known = &mut self.known;
         match what {
-            PowerOrder::Define => {
+            PowerAction::Define => {
                 if known.state.is_none() {
                     known.state = Some(State::Off);
                 }
-                known.defined = wish;
+                known.defined = revision;
             }
-            PowerOrder::Start => {
+            PowerAction::Start => {
                 known.set(Some(State::Running));
                 known.ended_at = None;
                 // (It started with all that its definition has.)
-                if known.defined == self.wanted.wish {
+                if known.defined == self.desired.revision {
                     let state = |leaves| if leaves { Plugged::Out } else { Plugged::In };
                     known.devices =
-                        devices(&self.wanted).map(|(id, leaves)| (id.clone(), state(leaves))).collect();
+                        devices(&self.desired).map(|(id, leaves)| (id.clone(), state(leaves))).collect();
                 }
             }
             // It has the devices that it was saved with, which nobody knows any more.
-            PowerOrder::Restore => (known.state, known.ended_at) = (Some(State::Paused), None),
-            PowerOrder::Stop => known.set(Some(State::Off)),
-            PowerOrder::Remove => known.set(None),
-            PowerOrder::Pause => known.state = Some(State::Paused),
-            PowerOrder::Resume => known.state = Some(State::Running),
+            PowerAction::Restore => (known.state, known.ended_at) = (Some(State::Paused), None),
+            PowerAction::Stop => known.set(Some(State::Off)),
+            PowerAction::Remove => known.set(None),
+            PowerAction::Pause => known.state = Some(State::Paused),
+            PowerAction::Resume => known.state = Some(State::Running),
         }
     }
 
-    fn seen(&self) -> Seen {
-        let (w, k) = (&self.wanted, &self.known);
-        let power = told(k.state);
+    fn observed(&self) -> ObservedServer {
+        let (w, k) = (&self.desired, &self.known);
+        let power = power_state(k.state);
         let is_off = !k.state.is_some_and(State::is_active) && !self.busy && !self.busy_device;
         let has = |(id, leaves): &(&String, bool)| match k.devices.get(*id) {
             // (A domain that does not run has the devices that it will start with, unless it is saved.)
@@ -575,16 +582,16 @@ impl Place {
             // (In doubt a device has neither come nor gone.)
             None => *leaves,
         };
-        Seen {
+        ObservedServer {
             id: w.id.clone(),
-            wish: w.wish,
+            revision: w.revision,
             done: is_done(w, k) && !self.busy && (is_off || w.power != Power::Gone),
             power,
             started: k.started,
-            ended: k.ended_at == Some(w.wish) && power == Power::Off,
+            ended: k.ended_at == Some(w.revision) && power == Power::Off,
             devices: devices(w).filter(has).map(|(id, _)| id.clone()).collect(),
-            trouble: self.trouble.as_ref().or(self.stubborn.values().next()).map(|t| t.why.clone()),
-            tries: self.trouble.as_ref().map_or(0, |t| t.tries),
+            last_error: self.backoff.as_ref().or(self.device_backoffs.values().next()).map(|t| t.why.clone()),
+            tries: self.backoff.as_ref().map_or(0, |t| t.tries),
             migration: None,
             copies: self.copies.reports(),
         }

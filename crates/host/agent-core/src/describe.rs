@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use host_state::source::{Credential, DiskSource, IscsiSource, RbdSource};
 use host_state::{Disk, Port, Server};
-use libvirt_core::xml::{self, About, Domain, Flavor, Interface, Iscsi, Rbd, Source};
+use libvirt_core::xml::{self, Domain, Flavor, Interface, Iscsi, NovaMetadata, Rbd, Source};
 use libvirt_core::{Hidden, Secret, SecretKind};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -134,7 +134,7 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
         memory_mib: s.memory_mib,
         vcpus: s.vcpus,
         hardware: s.hardware.clone(),
-        about: Some(About {
+        about: Some(NovaMetadata {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: g.name.clone(),
             created: g.created.clone(),

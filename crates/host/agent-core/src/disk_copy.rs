@@ -6,7 +6,7 @@ use crate::describe::{Storage, disk};
 use crate::next::{Known, is_done};
 use host_state::disk_copy::{Phase, Report, Status};
 use host_state::{Disk, Server};
-use libvirt_core::{CopyState, CopyStep, DiskCopy, Fault, Order, Outcome, State, Stop};
+use libvirt_core::{CopyState, CopyStep, DiskCopy, Fault, Outcome, State, Stop, VirtCommand};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ struct Copy {
     /// The last phase that the cloud has named.
     phase: Phase,
     /// The desired state has it.
-    is_wanted: bool,
+    is_desired: bool,
     is_started: bool,
     /// The QEMU that had its job has ended.
     is_interrupted: bool,
@@ -47,7 +47,7 @@ impl Copy {
     /// `idle`: what is known of the domain, if that is sure and it has no order.
     fn step(&self, server: &Server, idle: Option<&Known>) -> Option<CopyStep> {
         match self.phase {
-            _ if !self.is_wanted || self.failure.is_some() => Some(CopyStep::Cancel),
+            _ if !self.is_desired || self.failure.is_some() => Some(CopyStep::Cancel),
             Phase::Cancel => Some(CopyStep::Cancel),
             Phase::Pivot => idle.map(|_| CopyStep::Pivot),
             Phase::Copy if self.is_started => Some(CopyStep::Poll),
@@ -91,14 +91,14 @@ pub struct Copies(BTreeMap<String, Copy>);
 impl Copies {
     /// Follows the desired state and the domain. A copy that the cloud has dropped stays until it has ended.
     pub fn follow(&mut self, server: &Server, known: &Known) {
-        self.0.values_mut().for_each(|copy| copy.is_wanted = false);
+        self.0.values_mut().for_each(|copy| copy.is_desired = false);
         for (d, part) in server.disks.iter().filter_map(|d| Some((d, d.copy.as_ref()?))) {
             let to = Disk { image: part.image.clone(), source: part.source.clone(), copy: None, ..d.clone() };
             let copy = self.0.entry(part.image.clone()).or_insert_with(|| Copy {
                 from: d.image.clone(),
                 to: to.clone(),
                 phase: part.phase,
-                is_wanted: true,
+                is_desired: true,
                 is_started: false,
                 is_interrupted: false,
                 pending: None,
@@ -110,21 +110,21 @@ impl Copies {
             if copy.phase != part.phase {
                 copy.due = Duration::ZERO;
             }
-            (copy.to, copy.phase, copy.is_wanted) = (to, part.phase, true);
+            (copy.to, copy.phase, copy.is_desired) = (to, part.phase, true);
         }
-        self.0.retain(|_, copy| copy.is_wanted || !copy.is_final());
+        self.0.retain(|_, copy| copy.is_desired || !copy.is_final());
         if !known.state.is_some_and(State::is_active) {
             self.0.values_mut().for_each(|copy| copy.is_interrupted |= copy.is_started);
         }
     }
 
     /// False for an order that must wait, because a disk may have switched and the cloud may not know.
-    pub fn allows(&self, order: &Order, known: &Known) -> bool {
+    pub fn allows(&self, command: &VirtCommand, known: &Known) -> bool {
         let mut in_doubt = self.0.values().filter(|copy| copy.phase != Phase::Copy);
-        match order {
-            Order::Stop(_, Stop::Now) | Order::Remove(_) | Order::Pause(_) => true,
+        match command {
+            VirtCommand::Stop(_, Stop::Now) | VirtCommand::Remove(_) | VirtCommand::Pause(_) => true,
             // A paused guest cannot shut down.
-            Order::Stop(..) => {
+            VirtCommand::Stop(..) => {
                 in_doubt.all(|copy| copy.pending.is_none() && known.state == Some(State::Running))
             }
             _ => in_doubt.next().is_none(),

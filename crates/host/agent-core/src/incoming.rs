@@ -6,7 +6,7 @@ use crate::describe::{domain, id};
 use crate::transfer::{Action, Lane, RETRY, View};
 use host_state::Power;
 use host_state::migration::{PeerResponse, PeerStep, Phase, Status};
-use libvirt_core::{Fault, MigrationStep, Order, Outcome};
+use libvirt_core::{Fault, MigrationStep, Outcome, VirtCommand};
 use std::time::Duration;
 
 /// What is done next, or is being done.
@@ -118,7 +118,7 @@ impl Incoming {
             Stage::Discard(_) => MigrationStep::Discard,
         };
         self.is_pending = true;
-        Some(Action::Order(Lane::Main, Order::Migrate(id(&view.server.id), step)))
+        Some(Action::Command(Lane::Main, VirtCommand::Migrate(id(&view.server.id), step)))
     }
 
     /// The result of the stage's order.

@@ -11,7 +11,7 @@
 //! All of this needs a running agent. Times are those of any monotonic clock.
 
 use core::net::IpAddr;
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use std::time::Duration;
 
 /// A heartbeat is recent for so long: its interval, and 3 s for the next one's round trip.
@@ -29,7 +29,7 @@ pub struct Contact(Duration);
 #[derive(Debug, Default)]
 pub struct Isolation {
     /// The desired state in force.
-    state: Wanted,
+    state: DesiredHostState,
     contact: Contact,
     last_probe: Duration,
     is_cut_off: bool,
@@ -59,13 +59,13 @@ impl Isolation {
     }
 
     /// True if the host may apply a desired state that has come. If not, it asks for the whole state again.
-    pub fn admit(&mut self, now: Duration, at_request: Contact, wanted: &Wanted) -> bool {
+    pub fn admit(&mut self, now: Duration, at_request: Contact, desired: &DesiredHostState) -> bool {
         if self.is_cut_off && now >= at_request.0 + CONTACT_MAX {
             return false;
         }
         self.is_cut_off = false;
         self.is_closed = false;
-        self.state.clone_from(wanted);
+        self.state.clone_from(desired);
         true
     }
 
@@ -88,7 +88,7 @@ impl Isolation {
     /// Takes whether each member's machine and each peer has answered. If the host is cut off, it gives the
     /// state that the host must take. The open request for a desired state must then be given up. Each
     /// round gives that state again, until [`Isolation::closed`] confirms it.
-    pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<Wanted> {
+    pub fn probed(&mut self, now: Duration, members: &[bool], peers: &[bool]) -> Option<DesiredHostState> {
         self.last_probe = now;
         self.is_cut_off |= is_isolated(members, peers);
         if !self.is_cut_off || self.is_closed {

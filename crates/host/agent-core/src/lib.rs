@@ -1,9 +1,9 @@
 //! The agent of a host of the cloud: what the host should have, beside what its hypervisor says, gives the
 //! next orders.
 //!
-//! Ring 2. [`Agent`] takes the cloud's wishes ([`host_state::Wanted`]) and the hypervisor's reports, and
+//! Ring 2. [`Agent`] takes the cloud's wishes ([`host_state::DesiredHostState`]) and the hypervisor's reports, and
 //! gives orders to the hypervisor and news to the cloud. Crate `agent` is the shell, with the sockets and the
-//! clock. Not here: networks (the plan in `Wanted::network` goes to their own machine).
+//! clock. Not here: networks (the plan in `DesiredHostState::network` goes to their own machine).
 //!
 //! - `next` compares one server with its domain, and says what comes next. It is a pure function, and
 //!   everything it orders can be ordered again.

@@ -4,7 +4,7 @@ use crate::describe::{Storage, disk, domain, id, interface};
 use host_state::source::DiskSource;
 use host_state::{Power, Server};
 use libvirt_core::xml::Device;
-use libvirt_core::{Order, State, Stop};
+use libvirt_core::{State, Stop, VirtCommand};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -40,49 +40,49 @@ pub enum Next {
     /// All is as it should be.
     Nothing,
     /// This, which makes the server itself right.
-    Power(Order),
+    Power(VirtCommand),
     /// This, which changes a device: its id, and its state afterwards.
-    Device(String, Plugged, Order),
+    Device(String, Plugged, VirtCommand),
 }
 
 /// The command that brings a domain closer to its desired power state, if there is one.
-fn power(storage: &Storage, server: &Server, known: &Known) -> Option<Order> {
+fn power(storage: &Storage, server: &Server, known: &Known) -> Option<VirtCommand> {
     let uuid = id(&server.id);
     let is_defined = known.state.is_some();
     let is_active = known.state.is_some_and(State::is_active);
 
-    let define = || Order::Define(Box::new(domain(storage, server)));
+    let define = || VirtCommand::Define(Box::new(domain(storage, server)));
     let grace = Duration::from_secs(if server.hard { 0 } else { server.hardware.shutdown_seconds });
-    let stop = || Order::Stop(uuid, if grace.is_zero() { Stop::Now } else { Stop::Guest(grace) });
+    let stop = || VirtCommand::Stop(uuid, if grace.is_zero() { Stop::Now } else { Stop::Guest(grace) });
 
     match server.power {
-        Power::Gone if is_defined => Some(Order::Remove(uuid)),
+        Power::Gone if is_defined => Some(VirtCommand::Remove(uuid)),
         Power::Gone => None,
 
         Power::Off if !is_defined => Some(define()),
         Power::Off if !is_active => None,
-        Power::Off if server.is_suspended => Some(Order::Save(uuid)),
+        Power::Off if server.is_suspended => Some(VirtCommand::Save(uuid)),
         Power::Off => Some(stop()),
 
         Power::Running | Power::Paused if !is_active => {
             // A guest that has shut itself down stays off until the desired state changes.
-            if known.ended_at == Some(server.wish) {
+            if known.ended_at == Some(server.revision) {
                 return None;
             }
             // The domain is defined anew before a start, since monitors, ports and disks may have changed.
-            if !is_defined || known.defined != server.wish {
+            if !is_defined || known.defined != server.revision {
                 return Some(define());
             }
             if !server.disk_sources().all(DiskSource::is_ready) {
                 return None;
             }
-            Some(if server.is_suspended { Order::Restore(uuid) } else { Order::Start(uuid) })
+            Some(if server.is_suspended { VirtCommand::Restore(uuid) } else { VirtCommand::Start(uuid) })
         }
 
         // A reboot is a stop. The next round then finds the domain off, and starts it.
         Power::Running | Power::Paused if known.started < server.start => Some(stop()),
-        Power::Running if known.state == Some(State::Paused) => Some(Order::Resume(uuid)),
-        Power::Paused if known.state == Some(State::Running) => Some(Order::Pause(uuid)),
+        Power::Running if known.state == Some(State::Paused) => Some(VirtCommand::Resume(uuid)),
+        Power::Paused if known.state == Some(State::Running) => Some(VirtCommand::Pause(uuid)),
         Power::Running | Power::Paused => None,
     }
 }
@@ -96,15 +96,21 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
     let plug = |id: &String, leaves: bool, device: &dyn Fn() -> Device| match (k.devices.get(id), leaves) {
         _ if skip(id) => None,
         (Some(Plugged::Out), true) | (Some(Plugged::In | Plugged::Grown(_)), false) => None,
-        (_, true) => Some(Next::Device(id.clone(), Plugged::Out, Order::Detach(uuid, device().name()))),
-        (_, false) => Some(Next::Device(id.clone(), Plugged::In, Order::Attach(uuid, Box::new(device())))),
+        (_, true) => Some(Next::Device(id.clone(), Plugged::Out, VirtCommand::Detach(uuid, device().name()))),
+        (_, false) => {
+            Some(Next::Device(id.clone(), Plugged::In, VirtCommand::Attach(uuid, Box::new(device()))))
+        }
     };
     let ready = s.disks.iter().filter(|d| d.leaves || d.source.as_ref().is_none_or(DiskSource::is_ready));
     let disks = ready.filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
     let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(s, p))));
     let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id)).filter_map(|d| {
         let bytes = d.bytes.filter(|bytes| k.devices.get(&d.id) != Some(&Plugged::Grown(*bytes)))?;
-        Some(Next::Device(d.id.clone(), Plugged::Grown(bytes), Order::Grow(uuid, d.target.clone(), bytes)))
+        Some(Next::Device(
+            d.id.clone(),
+            Plugged::Grown(bytes),
+            VirtCommand::Grow(uuid, d.target.clone(), bytes),
+        ))
     });
     disks.chain(ports).chain(grown).next()
 }
@@ -113,7 +119,7 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
 /// each command, so it keeps no plan that a crash or a newer desired state could outdate.
 pub fn next(storage: &Storage, server: &Server, known: &Known, skip: &dyn Fn(&str) -> bool) -> Next {
     match power(storage, server, known) {
-        Some(order) => Next::Power(order),
+        Some(command) => Next::Power(command),
         None => device(storage, server, known, skip).unwrap_or(Next::Nothing),
     }
 }
@@ -130,7 +136,7 @@ pub fn is_done(s: &Server, k: &Known) -> bool {
 }
 
 /// A state in the words of the cloud.
-pub fn told(state: Option<State>) -> Power {
+pub fn power_state(state: Option<State>) -> Power {
     match state {
         None => Power::Gone,
         Some(State::Paused) => Power::Paused,

@@ -7,7 +7,7 @@ use crate::describe::id;
 use crate::transfer::{Action, Lane, RETRY, View};
 use host_state::Power;
 use host_state::migration::{PeerResponse, PeerStep, Phase, Progress, Status};
-use libvirt_core::{Fault, MigrationStep, Order, Outcome, State};
+use libvirt_core::{Fault, MigrationStep, Outcome, State, VirtCommand};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -152,27 +152,29 @@ impl Outgoing {
     /// The next thing to do.
     pub fn poll(&mut self, now: Duration, view: &View<'_>) -> Option<Action> {
         self.follow(view);
-        let order = |step| Action::Order(Lane::Main, Order::Migrate(id(&view.server.id), step));
+        let command = |step| Action::Command(Lane::Main, VirtCommand::Migrate(id(&view.server.id), step));
         if self.is_pending {
             return self.poll_side(now, view);
         }
         let action = match &mut self.stage {
             Stage::Wait | Stage::Left | Stage::InDoubt | Stage::Stayed => return None,
             _ if now < self.due => return None,
-            Stage::Begin => order(MigrationStep::Begin),
+            Stage::Begin => command(MigrationStep::Begin),
             Stage::Offer { xml, cookie } => {
                 Action::Request(PeerStep::Prepare { xml: xml.clone(), cookie: cookie.clone() })
             }
             Stage::Perform { cookie } => {
-                order(MigrationStep::Perform { cookie: cookie.clone(), socket: String::new() })
+                command(MigrationStep::Perform { cookie: cookie.clone(), socket: String::new() })
             }
             Stage::HandOver { cookie, was_sent } => {
                 *was_sent = true;
                 Action::Request(PeerStep::Finish { cookie: cookie.clone() })
             }
-            Stage::Confirm => order(MigrationStep::Confirm { cookie: String::new(), cancelled: false }),
-            Stage::Cancel { .. } => order(MigrationStep::Confirm { cookie: String::new(), cancelled: true }),
-            Stage::Interrupt => order(MigrationStep::Abort),
+            Stage::Confirm => command(MigrationStep::Confirm { cookie: String::new(), cancelled: false }),
+            Stage::Cancel { .. } => {
+                command(MigrationStep::Confirm { cookie: String::new(), cancelled: true })
+            }
+            Stage::Interrupt => command(MigrationStep::Abort),
         };
         self.is_pending = true;
         Some(action)
@@ -187,18 +189,18 @@ impl Outgoing {
         }
         let uuid = id(&view.server.id);
         let is_running = view.known.is_some_and(|known| known.state == Some(State::Running));
-        let order = match view.part.filter(|part| part.phase == Phase::Running) {
-            None => Order::Migrate(uuid, MigrationStep::Abort),
-            Some(part) if is_copying && part.force_complete && is_running => Order::Pause(uuid),
+        let command = match view.part.filter(|part| part.phase == Phase::Running) {
+            None => VirtCommand::Migrate(uuid, MigrationStep::Abort),
+            Some(part) if is_copying && part.force_complete && is_running => VirtCommand::Pause(uuid),
             Some(_) if self.downtime.0 != self.downtime.1 => {
                 self.downtime.0 = self.downtime.1;
-                Order::Migrate(uuid, MigrationStep::SetDowntime(DOWNTIME_STEP * self.downtime.1))
+                VirtCommand::Migrate(uuid, MigrationStep::SetDowntime(DOWNTIME_STEP * self.downtime.1))
             }
-            Some(_) if is_copying => Order::Migrate(uuid, MigrationStep::Progress),
+            Some(_) if is_copying => VirtCommand::Migrate(uuid, MigrationStep::Progress),
             Some(_) => return None,
         };
         self.is_side_pending = true;
-        Some(Action::Order(Lane::Side, order))
+        Some(Action::Command(Lane::Side, command))
     }
 
     /// The result of an order beside the copy. A failure only costs time.

@@ -3,7 +3,7 @@
 //! libvirt has them in memory only, so each new connection gives them again. The host's own key is not here:
 //! the shell reads it from a keyring.
 
-use libvirt_core::{Order, Secret};
+use libvirt_core::{Secret, VirtCommand};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use uuid::Uuid;
@@ -54,22 +54,22 @@ impl Secrets {
         self.needed.values_mut().for_each(|(_, progress)| *progress = Progress::Due);
     }
     /// The orders to give now, each with its secret.
-    pub fn poll(&mut self, now: Duration) -> Vec<(Uuid, Order)> {
-        let mut orders = Vec::new();
+    pub fn poll(&mut self, now: Duration) -> Vec<(Uuid, VirtCommand)> {
+        let mut commands = Vec::new();
         for (uuid, (needed, progress)) in &mut self.needed {
             let is_due = *progress == Progress::Due || matches!(progress, Progress::Failed(at) if *at <= now);
             if is_due && self.in_flight.insert(*uuid) {
                 *progress = Progress::Sent;
-                orders.push((*uuid, Order::Keep(needed.secret.clone())));
+                commands.push((*uuid, VirtCommand::Keep(needed.secret.clone())));
             }
         }
         for uuid in self.obsolete.clone() {
             if self.in_flight.insert(uuid) {
                 self.obsolete.remove(&uuid);
-                orders.push((uuid, Order::Forget(uuid)));
+                commands.push((uuid, VirtCommand::Forget(uuid)));
             }
         }
-        orders
+        commands
     }
     /// An order has ended.
     pub fn done(&mut self, now: Duration, uuid: Uuid, is_ok: bool) {

@@ -4,7 +4,7 @@ use crate::describe::Storage;
 use crate::next::{Known, Next, next};
 use host_state::Server;
 use host_state::migration::{Migration, PeerResponse, PeerStep};
-use libvirt_core::Order;
+use libvirt_core::VirtCommand;
 use std::time::Duration;
 
 /// The pause before an order or a request is tried again.
@@ -39,7 +39,7 @@ pub enum Lane {
 
 /// Something that a side wants done.
 pub enum Action {
-    Order(Lane, Order),
+    Command(Lane, VirtCommand),
     /// To the target.
     Request(PeerStep),
     /// To the source, with the token of its request.

@@ -2,7 +2,7 @@
 
 use crate::cloud::Cloud;
 use anyhow::{Context, ensure};
-use host_state::{Server, Storage, Wanted};
+use host_state::{DesiredHostState, Server, Storage};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
@@ -30,12 +30,12 @@ impl CephAddresses {
     }
 
     /// Reports what is new. No guest may start before this has succeeded.
-    pub async fn report(&mut self, wanted: &Wanted) -> anyhow::Result<()> {
+    pub async fn report(&mut self, desired: &DesiredHostState) -> anyhow::Result<()> {
         // A Ceph client keeps the address at which its first monitor has seen it.
-        let addresses: BTreeSet<IpAddr> = match &wanted.storage {
+        let addresses: BTreeSet<IpAddr> = match &desired.storage {
             _ if self.is_fake => BTreeSet::new(),
             Some(Storage { monitors, .. }) if !monitors.is_empty() => {
-                let others = wanted.servers.iter().flat_map(Server::disk_sources).flat_map(|s| s.monitors());
+                let others = desired.servers.iter().flat_map(Server::disk_sources).flat_map(|s| s.monitors());
                 let all: BTreeSet<_> = monitors.iter().chain(others).collect();
                 all.into_iter().filter_map(source).collect()
             }

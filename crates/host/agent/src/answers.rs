@@ -3,8 +3,8 @@
 
 use crate::folder::Folder;
 use crate::host;
-use host_state::{About, Question, Reply};
-use libvirt::core::{Fault, Hidden, Order, Outcome};
+use host_state::{Question, QuestionKind, Reply};
+use libvirt::core::{Fault, Hidden, Outcome, VirtCommand};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub type Waiter = oneshot::Sender<Result<Outcome, Fault>>;
 /// The questions that are being answered, and the replies that are not sent yet.
 pub struct Answers {
     folder: Folder,
-    hypervisor: mpsc::Sender<(Order, Waiter)>,
+    hypervisor: mpsc::Sender<(VirtCommand, Waiter)>,
     ready: Vec<Reply>,
     open: BTreeSet<u64>,
     tasks: JoinSet<Reply>,
@@ -30,24 +30,27 @@ pub struct Answers {
 }
 
 /// The order that answers a question, unless the host's files do.
-fn order(question: &Question) -> Option<Order> {
+fn command_for(question: &Question) -> Option<VirtCommand> {
     let server = question.server.parse().ok()?;
     match &question.about {
-        About::Diagnostics => Some(Order::Count(server)),
-        About::SetPassword(user, password) => {
-            Some(Order::SetPassword(server, user.clone(), Hidden::new(password.0.clone().into_bytes())))
+        QuestionKind::Diagnostics => Some(VirtCommand::Count(server)),
+        QuestionKind::SetPassword(user, password) => {
+            Some(VirtCommand::SetPassword(server, user.clone(), Hidden::new(password.0.clone().into_bytes())))
         }
-        About::Freeze => Some(Order::Freeze(server, true)),
-        About::Thaw => Some(Order::Freeze(server, false)),
-        About::CrashDump => Some(Order::Nmi(server)),
+        QuestionKind::Freeze => Some(VirtCommand::Freeze(server, true)),
+        QuestionKind::Thaw => Some(VirtCommand::Freeze(server, false)),
+        QuestionKind::CrashDump => Some(VirtCommand::Nmi(server)),
         _ => None,
     }
 }
 
-async fn carry_out(hypervisor: mpsc::Sender<(Order, Waiter)>, order: Order) -> Result<Value, String> {
+async fn execute(
+    hypervisor: mpsc::Sender<(VirtCommand, Waiter)>,
+    command: VirtCommand,
+) -> Result<Value, String> {
     const STOPPING: &str = "The host's agent stops.";
     let (waiter, result) = oneshot::channel();
-    hypervisor.send((order, waiter)).await.map_err(|_| STOPPING)?;
+    hypervisor.send((command, waiter)).await.map_err(|_| STOPPING)?;
     match result.await.map_err(|_| STOPPING)? {
         Ok(Outcome::Counters(counters)) => Ok(json!(counters)),
         Ok(Outcome::FileSystems(count)) => Ok(count.into()),
@@ -60,21 +63,21 @@ async fn carry_out(hypervisor: mpsc::Sender<(Order, Waiter)>, order: Order) -> R
 /// Answers from the host's files. Together the replies fit into one request.
 pub fn from_files(folder: &Folder, questions: Vec<Question>) -> Vec<Reply> {
     let share = host::REPLY_BYTES / questions.len().max(1);
-    questions.into_iter().map(|q| Reply { id: q.id, said: host::answer(folder, &q, share) }).collect()
+    questions.into_iter().map(|q| Reply { id: q.id, result: host::answer(folder, &q, share) }).collect()
 }
 
 impl Answers {
-    pub fn new(folder: Folder, hypervisor: mpsc::Sender<(Order, Waiter)>) -> Answers {
+    pub fn new(folder: Folder, hypervisor: mpsc::Sender<(VirtCommand, Waiter)>) -> Answers {
         let (ready, open, tasks, thaws) = Default::default();
         Answers { folder, hypervisor, ready, open, tasks, thaws }
     }
 
     /// Whoever has asked for a freeze may die before the thaw, and a freeze that timed out may yet happen.
-    fn limit_freeze(&mut self, server: &str, thaw: Order) {
+    fn limit_freeze(&mut self, server: &str, thaw: VirtCommand) {
         let hypervisor = self.hypervisor.clone();
         let task = tokio::spawn(async move {
             tokio::time::sleep(host_state::FREEZE_MAX).await;
-            drop(carry_out(hypervisor, thaw).await);
+            drop(execute(hypervisor, thaw).await);
         });
         self.thaws.retain(|_, task| !task.is_finished());
         self.thaws.insert(server.to_owned(), task.abort_handle()).iter().for_each(AbortHandle::abort);
@@ -83,13 +86,13 @@ impl Answers {
     /// Takes all open questions.
     pub fn take(&mut self, mut questions: Vec<Question>) {
         questions.retain(|question| {
-            let Some(order) = order(question) else { return true };
+            let Some(command) = command_for(question) else { return true };
             let (id, hypervisor) = (question.id, self.hypervisor.clone());
             if self.open.insert(id) {
-                if let Order::Freeze(uuid, true) = order {
-                    self.limit_freeze(&question.server, Order::Freeze(uuid, false));
+                if let VirtCommand::Freeze(uuid, true) = command {
+                    self.limit_freeze(&question.server, VirtCommand::Freeze(uuid, false));
                 }
-                self.tasks.spawn(async move { Reply { id, said: carry_out(hypervisor, order).await } });
+                self.tasks.spawn(async move { Reply { id, result: execute(hypervisor, command).await } });
             }
             false
         });

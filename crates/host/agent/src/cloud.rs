@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// The cloud holds a request for 15 seconds at most, when it has nothing to say.
-const PATIENCE: Duration = Duration::from_secs(45);
+const TIMEOUT: Duration = Duration::from_secs(45);
 /// The search for a member that answers outlasts an election.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -45,7 +45,7 @@ impl Link {
     fn client(url: &str) -> anyhow::Result<Client> {
         // `Trust` adds TLS.
         let client =
-            Client::new(&url.replacen("https://", "http://", 1), PATIENCE).map(Client::detecting_dead_peers);
+            Client::new(&url.replacen("https://", "http://", 1), TIMEOUT).map(Client::detecting_dead_peers);
         client.with_context(|| format!("--cloud {url}: the form is http[s]://HOST:PORT/compute"))
     }
 
@@ -117,7 +117,7 @@ impl Cloud {
         }
         let probe = async |url: String| {
             let client = Link::client(&url)?;
-            let answer = self.trust.secured(&client).ask("GET", "/", &[], Bytes::new()).await?;
+            let answer = self.trust.secured(&client).request("GET", "/", &[], Bytes::new()).await?;
             self.link().sender(&url, &answer)?;
             match answer.status {
                 // A member refuses plain HTTP when it has switched to TLS meanwhile.
@@ -160,8 +160,10 @@ impl Cloud {
         let reads = CloudLevel::NEWEST.to_string();
         let headers = [("content-type", "application/json"), (levels::HEADER, &reads)];
         let (url, client) = self.link().current.clone();
-        let answer =
-            self.trust.ask(&client, method, &format!("/agents/{}{path}", self.host), &headers, body).await;
+        let answer = self
+            .trust
+            .request(&client, method, &format!("/agents/{}{path}", self.host), &headers, body)
+            .await;
         let answer = answer.and_then(|answer| Ok((self.link().sender(&url, &answer)?, answer)));
         if !answer.as_ref().is_ok_and(|(_, answer)| answer.status < 500) {
             self.fail_over(&url).await;

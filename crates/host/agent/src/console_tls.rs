@@ -2,7 +2,7 @@
 //! from the cloud once that has TLS.
 
 use crate::cloud::Cloud;
-use crate::talk::{self, News};
+use crate::cloud_sync::{self, PendingReport};
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -68,9 +68,9 @@ impl ConsoleTls {
     }
 
     /// Renews for ever. After a failure the old certificate goes on serving.
-    pub async fn renew(mut self, cloud: Cloud, news: watch::Sender<News>) {
+    pub async fn renew(mut self, cloud: Cloud, pending: watch::Sender<PendingReport>) {
         let mut announced = self.url.clone();
-        talk::for_ever(async move || {
+        cloud_sync::for_ever(async move || {
             let mut ca = cloud.trust().ca();
             let pause = if self.files.chain.is_some() {
                 self.reload()?;
@@ -85,7 +85,7 @@ impl ConsoleTls {
             };
             if announced != self.url {
                 announced.clone_from(&self.url);
-                news.send_modify(|news| news.console_url = Some(self.url.clone()));
+                pending.send_modify(|pending| pending.console_url = Some(self.url.clone()));
             }
             // The consoles' CA is replaced together with the API's.
             drop(timeout(pause, ca.changed()).await);

@@ -1,6 +1,6 @@
 //! [`CpuWatch`]: when libvirt is asked for the host's CPU models, and for the features of a guest.
 
-use host_state::{Power, Wanted};
+use host_state::{DesiredHostState, Power};
 use libvirt::core::{Event, Lifecycle, Report};
 use std::time::Duration;
 use uuid::Uuid;
@@ -11,7 +11,7 @@ const RETRY: Duration = Duration::from_secs(30);
 /// Follows the cloud and libvirt, and keeps the questions that are due.
 #[derive(Debug, Default)]
 pub struct CpuWatch {
-    /// As [`Wanted::reports_cpus`].
+    /// As [`DesiredHostState::reports_cpus`].
     is_on: bool,
     processor_due: Option<Duration>,
     guests: Vec<Uuid>,
@@ -19,11 +19,11 @@ pub struct CpuWatch {
 
 impl CpuWatch {
     /// A cloud that begins to want the reports gets them for all guests that run.
-    pub fn wanted(&mut self, wanted: &Wanted) {
-        let was_on = std::mem::replace(&mut self.is_on, wanted.reports_cpus);
+    pub fn set_desired(&mut self, desired: &DesiredHostState) {
+        let was_on = std::mem::replace(&mut self.is_on, desired.reports_cpus);
         if self.is_on && !was_on {
             self.processor_due = Some(Duration::ZERO);
-            let running = wanted.servers.iter().filter(|s| s.power != Power::Gone);
+            let running = desired.servers.iter().filter(|s| s.power != Power::Gone);
             self.guests.extend(running.filter_map(|s| s.id.parse::<Uuid>().ok()));
         }
     }
@@ -35,7 +35,7 @@ impl CpuWatch {
                 self.processor_due = Some(Duration::ZERO);
                 self.guests.extend(domains.iter().filter(|d| d.state.is_active()).map(|d| d.uuid));
             }
-            Report::News(Event::Lifecycle(domain, Lifecycle::Started)) if self.is_on => {
+            Report::Event(Event::Lifecycle(domain, Lifecycle::Started)) if self.is_on => {
                 self.guests.push(domain.uuid);
             }
             _ => {}

@@ -55,7 +55,7 @@ pub struct Flags {
     pub bridges: BTreeMap<String, String>,
     pub nat_bridge: Option<NatBridge>,
     pub tunnel_address: Option<IpAddr>,
-    pub screens: Option<SocketAddr>,
+    pub console_address: Option<SocketAddr>,
     pub console_files: console_tls::Files,
     pub novnc: PathBuf,
     pub tag: String,
@@ -127,7 +127,7 @@ impl Flags {
                     own.tunnel_address = Some(address);
                 }
                 "--screens" => {
-                    own.screens = Some(value()?.parse().context("--screens has the form ADDR:PORT")?)
+                    own.console_address = Some(value()?.parse().context("--screens has the form ADDR:PORT")?)
                 }
                 "--console-cert" => own.console_files.chain = Some(value()?.into()),
                 "--console-key" => own.console_files.key = Some(value()?.into()),
@@ -146,7 +146,7 @@ impl Flags {
         let has_size = own.fake_vcpus.is_some() || own.fake_memory_mib.is_some();
         ensure!(own.is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake");
         let (has_chain, has_key) = (own.console_files.chain.is_some(), own.console_files.key.is_some());
-        ensure!(!has_chain || own.screens.is_some(), "--console-cert needs --screens");
+        ensure!(!has_chain || own.console_address.is_some(), "--console-cert needs --screens");
         ensure!(!has_key || has_chain, "--console-key needs --console-cert");
         Ok((own, rest))
     }

@@ -1,7 +1,7 @@
 //! A host's knowledge of itself, and of its consoles.
 
 use crate::folder::Folder;
-use host_state::{About, Facts, Question};
+use host_state::{Facts, Question, QuestionKind};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{ErrorKind, Read, Seek, SeekFrom};
@@ -87,12 +87,12 @@ fn uptime() -> Result<Value, String> {
 pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Value, String> {
     let server = || question.server.parse().map_err(|_| "There is no such server.");
     match question.about {
-        About::Uptime => uptime(),
-        About::Console(lines) => match console(folder, server()?) {
+        QuestionKind::Uptime => uptime(),
+        QuestionKind::Console(lines) => match console(folder, server()?) {
             Ok(text) => Ok(fitting(&last_lines(&text, lines), bytes).into()),
             Err(e) => Err(format!("The console cannot be read: {e}")),
         },
-        About::Usage(seconds) => Ok(serde_json::json!(crate::usage::read(folder, server()?, seconds))),
+        QuestionKind::Usage(seconds) => Ok(serde_json::json!(crate::usage::read(folder, server()?, seconds))),
         // Only a cloud of release adac8ea brings such a question here.
         _ => Err("This needs a newer cloud.".to_owned()),
     }
@@ -108,8 +108,9 @@ mod tests {
         let (folder, id) = (Folder(dir.path().into()), Uuid::from_u128(1));
         folder.add(id).unwrap();
         std::fs::write(folder.console(id), "one\ntwo\nthree").unwrap();
-        let of =
-            |server, lines| answer(&folder, &Question { id: 1, server, about: About::Console(lines) }, 100);
+        let of = |server, lines| {
+            answer(&folder, &Question { id: 1, server, about: QuestionKind::Console(lines) }, 100)
+        };
         assert_eq!(of(id.to_string(), Some(2)), Ok("two\nthree".into()));
         assert_eq!(of(id.to_string(), None), Ok("one\ntwo\nthree".into()));
         assert!(of(format!("../servers/{id}"), None).is_err());

@@ -4,7 +4,7 @@
 use crate::cloud::Cloud;
 use agent_core::Contact;
 use futures_util::future::{join, join_all};
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use hostnet::probe;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -33,12 +33,12 @@ impl Isolation {
     }
 
     /// True if the host may apply this state.
-    pub fn admit(&self, at_request: Contact, wanted: &Wanted) -> bool {
-        self.core.borrow_mut().admit(self.began.elapsed(), at_request, wanted)
+    pub fn admit(&self, at_request: Contact, desired: &DesiredHostState) -> bool {
+        self.core.borrow_mut().admit(self.began.elapsed(), at_request, desired)
     }
 
     /// Probes at once. Gives the state that the host must take if it has been cut off.
-    pub async fn check(&self) -> Option<Wanted> {
+    pub async fn check(&self) -> Option<DesiredHostState> {
         let peers = self.core.borrow().peers();
         let members = if peers.is_empty() { Vec::new() } else { self.cloud.member_addresses() };
 
@@ -61,7 +61,7 @@ impl Isolation {
     }
 
     /// Probes while heartbeats fail, and ends when the host has been cut off.
-    pub async fn until_cut_off(&self) -> Wanted {
+    pub async fn until_cut_off(&self) -> DesiredHostState {
         loop {
             let due = self.began + self.core.borrow().probe_at();
             if Instant::now() < due {

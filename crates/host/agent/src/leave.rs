@@ -1,12 +1,12 @@
 //! [`leave`]: takes a stopped agent's domains, key and networks off its host.
 
 use crate::folder::Folder;
+use crate::hypervisor::timeouts;
 use crate::key;
-use crate::machines::manner;
 use anyhow::{Context, bail};
 use hostnet::Kernel;
 use libvirt::Libvirt;
-use libvirt::core::{Fault, Hypervisor, Order, Report, Stop};
+use libvirt::core::{Fault, Hypervisor, Report, Stop, VirtCommand};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
@@ -15,18 +15,18 @@ use std::time::Duration;
 const SHUTDOWN: Duration = Duration::from_secs(60);
 
 /// Gives orders side by side, and waits for all of them.
-async fn all(libvirt: &mut Libvirt, orders: impl IntoIterator<Item = Order>) -> anyhow::Result<()> {
+async fn all(libvirt: &mut Libvirt, commands: impl IntoIterator<Item = VirtCommand>) -> anyhow::Result<()> {
     let mut open = 0;
-    for order in orders {
+    for command in commands {
         open += 1;
-        libvirt.ask(Duration::ZERO, open, order);
+        libvirt.submit(Duration::ZERO, open, command);
     }
     while open > 0 {
         match libvirt.next().await {
             Report::Done(_, Ok(_) | Err(Fault::NoDomain(_))) => open -= 1,
             Report::Done(_, Err(fault)) => return Err(fault.into()),
             Report::Lost(why) => bail!("libvirt does not answer: {why}"),
-            Report::Connected(_) | Report::News(_) => {}
+            Report::Connected(_) | Report::Event(_) => {}
         }
     }
     Ok(())
@@ -40,10 +40,11 @@ async fn all(libvirt: &mut Libvirt, orders: impl IntoIterator<Item = Order>) -> 
 pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
     let folder = Folder(dir.to_owned());
     let servers = folder.all();
-    let mut libvirt = Libvirt::start(connect.parse()?, manner());
-    let stops = servers.iter().map(|id| Order::Stop(*id, Stop::Guest(SHUTDOWN)));
+    let mut libvirt = Libvirt::start(connect.parse()?, timeouts());
+    let stops = servers.iter().map(|id| VirtCommand::Stop(*id, Stop::Guest(SHUTDOWN)));
     all(&mut libvirt, stops).await.context("cannot stop the servers")?;
-    let removals = servers.iter().map(|id| Order::Remove(*id)).chain([Order::Forget(key::uuid(tag))]);
+    let removals =
+        servers.iter().map(|id| VirtCommand::Remove(*id)).chain([VirtCommand::Forget(key::uuid(tag))]);
     all(&mut libvirt, removals).await.context("cannot remove the servers' domains")?;
     Kernel::new(tag)?.remove_all().context("cannot remove the cloud's networks")?;
     match std::fs::remove_file(folder.filters()) {

@@ -1,31 +1,31 @@
 //! `loligo agent`: runs the cloud's servers on one host.
 //!
-//! Ring 4. `agent-core` decides. Here are the loop (`run`), the talks with the cloud (`talk`), the hypervisor
-//! (`machines`), the host's networks (`nets`), servers' screens for browsers (`screens`), and the path of
+//! Ring 4. `agent-core` decides. Here are the loop (`run`), the talks with the cloud (`cloud_sync`), the hypervisor
+//! (`hypervisor`), the host's networks (`networks`), servers' screens for browsers (`screens`), and the path of
 //! live migrations (`peers`).
 
 mod addresses;
 mod answers;
 pub mod client_lib;
 mod cloud;
+mod cloud_sync;
+mod console_proxy;
 mod console_tls;
 mod cpus;
 mod flags;
 mod folder;
 mod host;
+mod hypervisor;
 mod isolation;
 mod key;
 mod leave;
-mod machines;
 mod metadata;
-mod nets;
+mod networks;
 mod peers;
 mod poll;
 mod run;
-mod screens;
 mod serial;
 mod superseded;
-mod talk;
 mod tpm;
 mod trust;
 mod usage;

@@ -3,13 +3,13 @@
 use crate::answers::Answers;
 use crate::cloud::Cloud;
 use anyhow::Context;
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use host_state::sync::{Mirror, SyncResponse};
 use tokio::sync::watch;
 
 /// A desired state that has come.
 pub struct Desired {
-    pub state: Wanted,
+    pub state: DesiredHostState,
     /// False if only other hosts' ports, or the peers, have changed.
     pub has_local_changes: bool,
 }

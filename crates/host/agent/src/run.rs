@@ -3,30 +3,30 @@
 use crate::addresses::CephAddresses;
 use crate::answers::{Answers, Waiter};
 use crate::cloud::Cloud;
+use crate::cloud_sync::{self, PendingReport};
+use crate::console_proxy::{ConsoleProxy, Located};
 use crate::console_tls::ConsoleTls;
 use crate::cpus::CpuWatch;
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
+use crate::hypervisor::{self, HypervisorDriver};
 use crate::isolation::Isolation;
-use crate::machines::{self, Machines};
 use crate::metadata::MetadataService;
-use crate::nets::Nets;
+use crate::networks::HostNetworks;
 use crate::peers::{PeerEvent, Peers, Sockets};
 use crate::poll::Poll;
-use crate::screens::{Located, Screens};
-use crate::talk::{self, News};
 use crate::tpm::Tpms;
 use crate::trust::Trust;
 use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use host_state::cpu::Processor;
 use hostnet::Watch;
 use libvirt::Address;
-use libvirt::core::{Fault, MigrationStep, Order, Outcome, Report, Secret, Ticket};
+use libvirt::core::{Fault, MigrationStep, Outcome, Report, Secret, Ticket, VirtCommand};
 use runtime::Daemon;
-use runtime::daemon::Ask;
+use runtime::daemon::DaemonSignal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ const CPU_MODELS: Ticket = CPU - 1;
 struct Shell {
     began: Instant,
     agent: Agent,
-    machines: Machines,
+    hypervisor: HypervisorDriver,
     folder: Folder,
     storage: Storage,
     key: Option<Secret>,
@@ -65,33 +65,35 @@ struct Shell {
     cpus: CpuWatch,
     tpms: Tpms,
     peers: Peers,
-    news: watch::Sender<News>,
+    pending: watch::Sender<PendingReport>,
 }
 
 impl Shell {
     fn give_key(&mut self) {
         self.is_key_owed = false;
         if let Some(key) = &self.key {
-            self.machines.ask(KEY, Order::Keep(key.clone()));
+            self.hypervisor.submit(KEY, VirtCommand::Keep(key.clone()));
         }
     }
 
     /// Makes what an order needs on this host. With an outcome, the order has ended.
-    fn prepare(&mut self, ticket: Ticket, order: &mut Order) -> anyhow::Result<Option<Outcome>> {
-        if let Order::Define(domain) | Order::Migrate(_, MigrationStep::Prepare { domain, .. }) = order
+    fn prepare(&mut self, ticket: Ticket, command: &mut VirtCommand) -> anyhow::Result<Option<Outcome>> {
+        if let VirtCommand::Define(domain) | VirtCommand::Migrate(_, MigrationStep::Prepare { domain, .. }) =
+            command
             && host::has_cgroup_v2()
         {
             domain.hardware.fit_cgroup_v2();
         }
         // A domain without its folder does not start, and the cloud hears libvirt's reason.
-        if let Order::Define(domain) | Order::Migrate(_, MigrationStep::Prepare { domain, .. }) = &*order
+        if let VirtCommand::Define(domain) | VirtCommand::Migrate(_, MigrationStep::Prepare { domain, .. }) =
+            &*command
             && let Err(e) = self.folder.add(domain.uuid)
         {
             tracing::warn!("server {} has no folder: {e}", domain.uuid);
         }
-        if let Order::Start(server)
-        | Order::Restore(server)
-        | Order::Migrate(server, MigrationStep::Prepare { .. }) = &*order
+        if let VirtCommand::Start(server)
+        | VirtCommand::Restore(server)
+        | VirtCommand::Migrate(server, MigrationStep::Prepare { .. }) = &*command
         {
             // A new QEMU begins a new log.
             let _ = std::fs::remove_file(self.folder.earlier_console(*server));
@@ -100,25 +102,27 @@ impl Shell {
                 client_lib::check(folder.as_ref())?;
             }
         }
-        if let (Order::Start(server), Machines::Fake(..)) = (&*order, &self.machines) {
+        if let (VirtCommand::Start(server), HypervisorDriver::Fake(..)) = (&*command, &self.hypervisor) {
             self.folder.add(*server)?;
-            std::fs::write(self.folder.console(*server), machines::fake_console(*server))?;
+            std::fs::write(self.folder.console(*server), hypervisor::fake_console(*server))?;
         }
-        self.tpms.before(self.began.elapsed(), order)?;
-        self.peers.before(ticket, order)
+        self.tpms.before(self.began.elapsed(), command)?;
+        self.peers.before(ticket, command)
     }
 
-    fn give_orders(&mut self) {
-        while let Some((ticket, mut order)) = self.agent.poll_order() {
+    fn submit_commands(&mut self) {
+        while let Some((ticket, mut command)) = self.agent.poll_command() {
             if self.is_key_owed {
                 self.give_key();
             }
-            if matches!((&order, &self.machines), (Order::Save(_) | Order::Restore(_), Machines::Libvirt(_)))
-            {
+            if matches!(
+                (&command, &self.hypervisor),
+                (VirtCommand::Save(_) | VirtCommand::Restore(_), HypervisorDriver::Libvirt(_))
+            ) {
                 self.saving.insert(ticket);
             }
-            match self.prepare(ticket, &mut order) {
-                Ok(None) => self.machines.ask(ticket, order),
+            match self.prepare(ticket, &mut command) {
+                Ok(None) => self.hypervisor.submit(ticket, command),
                 Ok(Some(outcome)) => self.report(Report::Done(ticket, Ok(outcome))),
                 Err(e) => self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}"))))),
             }
@@ -131,33 +135,36 @@ impl Shell {
         }
     }
 
-    fn ask_for_cpus(&mut self) {
-        let is_fake = matches!(self.machines, Machines::Fake(..));
+    fn query_cpus(&mut self) {
+        let is_fake = matches!(self.hypervisor, HypervisorDriver::Fake(..));
         if self.cpus.poll_processor(self.began.elapsed()) {
             match is_fake {
-                true => self.news.send_modify(|news| news.processor = Some(Processor::default())),
-                false => {
-                    self.machines.ask(CPU_MODELS, Order::Processor { accelerated: self.storage.accelerated })
-                }
+                true => self.pending.send_modify(|pending| pending.processor = Some(Processor::default())),
+                false => self
+                    .hypervisor
+                    .submit(CPU_MODELS, VirtCommand::Processor { accelerated: self.storage.accelerated }),
             }
         }
         while let Some(server) = self.cpus.poll_guest() {
             if !is_fake {
                 self.last -= 1;
-                self.machines.ask(self.last, Order::GuestCpu(server));
+                self.hypervisor.submit(self.last, VirtCommand::GuestCpu(server));
             }
         }
     }
 
     /// News of a server bring the state of its TPM, since the cloud may then start it elsewhere.
-    fn tell(&mut self) {
-        let (now, servers) = (self.began.elapsed(), self.agent.poll_news());
-        servers.iter().filter_map(|seen| seen.id.parse().ok()).for_each(|id| self.tpms.look(now, id));
+    fn report_changes(&mut self) {
+        let (now, servers) = (self.began.elapsed(), self.agent.poll_reports());
+        servers
+            .iter()
+            .filter_map(|observed| observed.id.parse().ok())
+            .for_each(|id| self.tpms.refresh(now, id));
         let tpms = self.tpms.poll(now);
         if !servers.is_empty() || !tpms.is_empty() {
-            self.news.send_modify(|news| {
-                news.tpms.extend(tpms);
-                news.servers.extend(servers.into_iter().map(|seen| (seen.id.clone(), seen)));
+            self.pending.send_modify(|pending| {
+                pending.tpms.extend(tpms);
+                pending.servers.extend(servers.into_iter().map(|observed| (observed.id.clone(), observed)));
             });
         }
     }
@@ -170,10 +177,10 @@ impl Shell {
         }
     }
 
-    fn wanted(&mut self, wanted: Wanted) {
-        self.cpus.wanted(&wanted);
-        self.tpms.wanted(&wanted);
-        if let Some(new) = &wanted.storage {
+    fn set_desired(&mut self, desired: DesiredHostState) {
+        self.cpus.set_desired(&desired);
+        self.tpms.set_desired(&desired);
+        if let Some(new) = &desired.storage {
             (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
             self.agent.set_storage(self.storage.clone());
         }
@@ -182,14 +189,14 @@ impl Shell {
             return;
         }
         // The cloud names a server until its domain is gone.
-        let named: BTreeSet<Uuid> = wanted.servers.iter().filter_map(|s| s.id.parse().ok()).collect();
+        let named: BTreeSet<Uuid> = desired.servers.iter().filter_map(|s| s.id.parse().ok()).collect();
         for id in self.folder.all().into_iter().filter(|id| !named.contains(id)) {
             if let Err(e) = self.folder.remove(id) {
                 tracing::warn!("the folder of server {id} stays: {e}");
             }
         }
-        self.peers.update(&wanted);
-        self.agent.wanted(self.began.elapsed(), wanted);
+        self.peers.update(&desired);
+        self.agent.set_desired(self.began.elapsed(), desired);
     }
 
     fn report(&mut self, mut report: Report) {
@@ -199,7 +206,7 @@ impl Shell {
                 return drop(waiter.send(result.clone()));
             }
             if self.saving.remove(ticket)
-                && let Err(e) = machines::sync_saved_memory(&self.saved_memory)
+                && let Err(e) = hypervisor::sync_saved_memory(&self.saved_memory)
             {
                 tracing::warn!("{} may not outlast a power loss: {e}", self.saved_memory.display());
             }
@@ -209,22 +216,24 @@ impl Shell {
             // A daemon that began anew has forgotten the key, and may have a new QEMU.
             Report::Connected(_) => {
                 self.give_key();
-                if matches!(self.machines, Machines::Libvirt(_)) {
-                    self.machines.ask(CPU, Order::CpuFeatures { accelerated: self.storage.accelerated });
+                if matches!(self.hypervisor, HypervisorDriver::Libvirt(_)) {
+                    self.hypervisor
+                        .submit(CPU, VirtCommand::CpuFeatures { accelerated: self.storage.accelerated });
                 }
             }
             Report::Done(CPU, Ok(Outcome::CpuFeatures(features))) => {
                 // No guest moves between KVM and emulation, so each is a feature that the other lacks.
                 let kind = if self.storage.accelerated { "kvm" } else { "tcg" };
                 let all = features.iter().cloned().chain([kind.to_owned()]).collect();
-                self.news.send_modify(|news| news.cpu_features = Some(all));
+                self.pending.send_modify(|pending| pending.cpu_features = Some(all));
             }
             Report::Done(_, Ok(Outcome::Processor(processor))) => {
-                self.news.send_modify(|news| news.processor = Some(processor.clone()));
+                self.pending.send_modify(|pending| pending.processor = Some(processor.clone()));
             }
             Report::Done(_, Ok(Outcome::GuestCpu(server, features))) => {
-                self.news
-                    .send_modify(|news| drop(news.guest_cpus.insert(server.to_string(), features.clone())));
+                self.pending.send_modify(|pending| {
+                    drop(pending.guest_cpus.insert(server.to_string(), features.clone()))
+                });
             }
             Report::Done(CPU_MODELS, Err(fault)) => {
                 tracing::warn!("libvirt did not name the CPU models: {fault}");
@@ -240,7 +249,7 @@ impl Shell {
                 (_, Err(fault)) => tracing::warn!("an order to the hypervisor failed: {fault}"),
                 _ => {}
             },
-            Report::News(_) => {}
+            Report::Event(_) => {}
         }
         self.agent.report(self.began.elapsed(), report);
     }
@@ -248,13 +257,13 @@ impl Shell {
     fn locate(&mut self, server: Uuid, to: Located) {
         self.last -= 1;
         self.locating.insert(self.last, to);
-        self.machines.ask(self.last, Order::Console(server));
+        self.hypervisor.submit(self.last, VirtCommand::Console(server));
     }
 
-    fn answer(&mut self, order: Order, waiter: Waiter) {
+    fn answer(&mut self, command: VirtCommand, waiter: Waiter) {
         self.last -= 1;
         self.waiters.insert(self.last, waiter);
-        self.machines.ask(self.last, order);
+        self.hypervisor.submit(self.last, command);
     }
 }
 
@@ -276,11 +285,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let libvirt: Option<Address> = (!flags.is_fake).then(|| flags.connect.parse()).transpose()?;
     let sockets = libvirt.as_ref().map(|libvirt| Sockets::new(&flags.tag, libvirt, &flags.libvirt_lib));
     let (peers, mut peer_events) = Peers::new(&flags.tag, folder.clone(), sockets);
-    let news = watch::Sender::new(News::default());
+    let pending = watch::Sender::new(PendingReport::default());
     let mut shell = Shell {
         began: Instant::now(),
         agent: Agent::new(storage.clone()),
-        machines: libvirt.map_or_else(Machines::fake, Machines::libvirt),
+        hypervisor: libvirt.map_or_else(HypervisorDriver::fake, HypervisorDriver::libvirt),
         folder: folder.clone(),
         storage,
         key: flags.ceph_conf.as_deref().map(|conf| key::read(conf, &flags.tag)).transpose()?,
@@ -293,7 +302,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         cpus: CpuWatch::default(),
         tpms: Tpms::new(folder.clone(), (!flags.is_fake).then_some(&flags.libvirt_lib)),
         peers: peers.clone(),
-        news: news.clone(),
+        pending: pending.clone(),
     };
 
     let mut facts = host::facts();
@@ -307,51 +316,59 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         facts.address = address.to_string();
     }
     let mut tasks = JoinSet::new();
-    let (screens, open) = watch::channel(Vec::new());
+    let (consoles, open) = watch::channel(Vec::new());
     let (locate, mut browsers) = mpsc::channel(1);
-    if let Some(at) = flags.screens {
+    if let Some(at) = flags.console_address {
         let listener = TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?;
         let renewed = ConsoleTls::new(listener.local_addr()?, flags.console_files, &cloud)?;
         let (tls, pages, libvirt_lib) = (renewed.acceptor.clone(), flags.novnc, flags.libvirt_lib);
-        facts.screens = Some(renewed.url.clone());
-        tasks.spawn_local(renewed.renew(cloud.clone(), news.clone()));
-        tasks.spawn_local(Screens { pages, libvirt_lib, open, locate, tls }.serve(listener));
+        facts.console_url = Some(renewed.url.clone());
+        tasks.spawn_local(renewed.renew(cloud.clone(), pending.clone()));
+        tasks.spawn_local(ConsoleProxy { pages, libvirt_lib, open, locate, tls }.serve(listener));
     }
-    let (wish, mut wishes) = mpsc::channel(1);
+    let (desired_sender, mut desired_receiver) = mpsc::channel(1);
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
-    let (metadata, reporter) = (MetadataService::new(cloud.clone()), talk::balancer_reporter(news.clone()));
-    let nets = Nets::new(&flags.tag, kept, flags.is_fake, metadata, peers.clone(), reporter);
+    let (metadata, reporter) =
+        (MetadataService::new(cloud.clone()), cloud_sync::balancer_reporter(pending.clone()));
+    let networks = HostNetworks::new(&flags.tag, kept, flags.is_fake, metadata, peers.clone(), reporter);
     let (hypervisor, mut questions) = mpsc::channel(1);
     tasks.spawn_local(crate::usage::record(folder.clone(), hypervisor.clone()));
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
     let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);
     let isolation = Isolation::new(cloud.clone());
-    tasks.spawn_local(talk::listen(poll, nets, addresses, isolation.clone(), wish, news.clone()));
-    tasks.spawn_local(talk::tell(cloud.clone(), facts, peers, isolation, news.clone()));
-    tasks.spawn_local(talk::answer(cloud, folder, is_legacy));
+    tasks.spawn_local(cloud_sync::listen(
+        poll,
+        networks,
+        addresses,
+        isolation.clone(),
+        desired_sender,
+        pending.clone(),
+    ));
+    tasks.spawn_local(cloud_sync::report_loop(cloud.clone(), facts, peers, isolation, pending.clone()));
+    tasks.spawn_local(cloud_sync::answer(cloud, folder, is_legacy));
 
     let mut open = daemon.open()?;
     loop {
-        shell.give_orders();
-        shell.ask_for_cpus();
-        shell.tell();
+        shell.submit_commands();
+        shell.query_cpus();
+        shell.report_changes();
         let wake_at = shell.agent.wake_at(shell.began.elapsed());
         let wake_at = shell.began + shell.tpms.due().map_or(wake_at, |due| due.min(wake_at));
         tokio::select! {
-            report = shell.machines.next() => shell.report(report),
-            Some(mut wanted) = wishes.recv() => {
-                screens.send_replace(std::mem::take(&mut wanted.screens));
-                shell.wanted(wanted);
+            report = shell.hypervisor.next() => shell.report(report),
+            Some(mut desired) = desired_receiver.recv() => {
+                consoles.send_replace(std::mem::take(&mut desired.consoles));
+                shell.set_desired(desired);
             }
             Some(event) = peer_events.recv() => shell.peer_event(event),
             Some((server, to)) = browsers.recv() => shell.locate(server, to),
-            Some((order, waiter)) = questions.recv() => shell.answer(order, waiter),
+            Some((command, waiter)) = questions.recv() => shell.answer(command, waiter),
             () = sleep_until(wake_at) => shell.agent.tick(shell.began.elapsed()),
             Some(ended) = tasks.join_next() => return ended.context("a task of the agent has failed"),
-            ask = open.signals.next() => match ask {
-                Ask::Stop => break,
-                Ask::Reopen => daemon.process.log.reopen(),
+            signal = open.signals.next() => match signal {
+                DaemonSignal::Stop => break,
+                DaemonSignal::Reopen => daemon.process.log.reopen(),
             },
         }
     }

@@ -6,9 +6,9 @@ use crate::folder::Folder;
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use host_state::source::Credential;
-use libvirt::core::{MigrationStep, Order};
+use libvirt::core::{MigrationStep, VirtCommand};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::Write;
@@ -62,16 +62,16 @@ impl Tpms {
     }
 
     /// Takes the cloud's copies.
-    pub fn wanted(&mut self, wanted: &Wanted) {
+    pub fn set_desired(&mut self, desired: &DesiredHostState) {
         let mut old = std::mem::take(&mut self.all);
-        for s in wanted.servers.iter().filter(|s| s.hardware.tpm.is_some()) {
+        for s in desired.servers.iter().filter(|s| s.hardware.tpm.is_some()) {
             let Ok(id) = s.id.parse() else { continue };
             self.all.insert(id, Tpm { stored: s.tpm_state.clone(), ..old.remove(&id).unwrap_or_default() });
         }
     }
 
     /// Reads a server's file, whether that is due or not.
-    pub fn look(&mut self, now: Duration, id: Uuid) {
+    pub fn refresh(&mut self, now: Duration, id: Uuid) {
         let (file, note) = (self.file(id), self.folder.owns_tpm(id));
         let Some(tpm) = self.all.get_mut(&id) else { return };
         tpm.due = now + PERIOD;
@@ -92,7 +92,7 @@ impl Tpms {
     /// The states that the cloud lacks, by their servers' ids.
     pub fn poll(&mut self, now: Duration) -> BTreeMap<String, Credential> {
         let due: Vec<Uuid> = self.all.iter().filter(|(_, tpm)| tpm.due <= now).map(|(id, _)| *id).collect();
-        due.into_iter().for_each(|id| self.look(now, id));
+        due.into_iter().for_each(|id| self.refresh(now, id));
         std::mem::take(&mut self.reports)
     }
 
@@ -116,9 +116,11 @@ impl Tpms {
     }
 
     /// Does what an order needs first.
-    pub fn before(&mut self, now: Duration, order: &Order) -> anyhow::Result<()> {
-        match order {
-            Order::Start(id) | Order::Restore(id) | Order::Migrate(id, MigrationStep::Prepare { .. }) => {
+    pub fn before(&mut self, now: Duration, command: &VirtCommand) -> anyhow::Result<()> {
+        match command {
+            VirtCommand::Start(id)
+            | VirtCommand::Restore(id)
+            | VirtCommand::Migrate(id, MigrationStep::Prepare { .. }) => {
                 let Some(file) = self.file(*id).filter(|_| self.all.contains_key(id)) else { return Ok(()) };
                 let note = self.folder.owns_tpm(*id);
                 if !note.exists() || read(&file).is_none() {
@@ -130,8 +132,8 @@ impl Tpms {
                 }
             }
             // The file goes with the domain.
-            Order::Remove(id) => {
-                self.look(now, *id);
+            VirtCommand::Remove(id) => {
+                self.refresh(now, *id);
                 let _ = fs::remove_file(self.folder.owns_tpm(*id));
             }
             _ => {}
@@ -155,7 +157,7 @@ mod tests {
 
     #[test]
     fn the_newer_state_wins_and_a_stale_file_is_never_reported() {
-        let (dir, start) = (tempfile::tempdir().unwrap(), Order::Start(ID));
+        let (dir, start) = (tempfile::tempdir().unwrap(), VirtCommand::Start(ID));
         let (mut tpms, file) = host(dir.path(), b"cloud");
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(&file, "stale").unwrap();
@@ -174,7 +176,7 @@ mod tests {
         assert_eq!(fs::read(&file).unwrap(), b"cloud");
 
         fs::write(&file, "last").unwrap();
-        tpms.before(9 * PERIOD, &Order::Remove(ID)).unwrap();
+        tpms.before(9 * PERIOD, &VirtCommand::Remove(ID)).unwrap();
         assert_eq!(tpms.poll(9 * PERIOD)[&ID.to_string()].0, STANDARD.encode("last"));
     }
 }

@@ -69,7 +69,7 @@ impl Trust {
     }
 
     /// Sends a request with the agent's token to the server of `client`.
-    pub async fn ask(
+    pub async fn request(
         &self,
         client: &Client,
         method: &str,
@@ -80,14 +80,15 @@ impl Trust {
         let headers = [headers, &[("x-auth-token", &self.token)]].concat();
         if self.ca.borrow().is_none() && !self.is_cloud_plain.load(Relaxed) {
             // The cloud may have switched meanwhile, so this goes without the token.
-            let response = client.ask("GET", &self.proof_path, &[], Bytes::new()).await.context(SILENT)?;
+            let response =
+                client.request("GET", &self.proof_path, &[], Bytes::new()).await.context(SILENT)?;
             if !self.follow_offer(client, &response).await? {
                 ensure!(response.status < 500, "the cloud answers {}", response.status);
                 ensure!(!self.needs_tls, "--cloud says https, but the cloud has no TLS");
             }
         }
         if self.ca.borrow().is_none() {
-            let response = client.ask(method, path, &headers, body.clone()).await;
+            let response = client.request(method, path, &headers, body.clone()).await;
             let response =
                 response.inspect_err(|_| self.is_cloud_plain.store(false, Relaxed)).context(SILENT)?;
             let is_refused = response.status == 400;
@@ -100,7 +101,7 @@ impl Trust {
         }
         let pins = self.ca.borrow().as_ref().map(Pins::to_string).unwrap_or_default();
         let headers = [&headers[..], &[(OFFER_HEADER, &pins)]].concat();
-        let response = self.secured(client).ask(method, path, &headers, body).await;
+        let response = self.secured(client).request(method, path, &headers, body).await;
         let response = response.context("the cloud does not answer by TLS")?;
         if let Some(Ok(offered)) =
             response.header(OFFER_HEADER).filter(|offer| *offer != pins).map(str::parse)
@@ -137,7 +138,8 @@ impl Trust {
         self.is_cloud_plain.store(offer.is_none() && response.status < 500 && !self.needs_tls, Relaxed);
         let Some(offer) = offer else { return Ok(false) };
         let ca: Fingerprint = offer.parse().map_err(|e| anyhow!("the cloud's offer of TLS: {e}"))?;
-        let response = client.pinned(ca.clone().into()).ask("GET", &self.proof_path, &[], Bytes::new()).await;
+        let response =
+            client.pinned(ca.clone().into()).request("GET", &self.proof_path, &[], Bytes::new()).await;
         let response = response.context("the cloud offers TLS, but does not answer by it")?;
         let proof: Option<Proof> = serde_json::from_slice(&response.body).ok();
         let proof = proof.with_context(|| format!("the cloud answers {} for its CA", response.status))?.proof;
@@ -196,8 +198,8 @@ mod tests {
         }
 
         /// The schemes by which the token came, or the error.
-        async fn asked_by(&self, trust: &Trust) -> String {
-            let result = trust.ask(&self.client, "GET", "/state", &[], Bytes::new()).await;
+        async fn requested_by(&self, trust: &Trust) -> String {
+            let result = trust.request(&self.client, "GET", "/state", &[], Bytes::new()).await;
             let schemes = self.schemes.take().join(" ");
             assert!(result.is_ok() || schemes.is_empty(), "the token went by {schemes}");
             result.map_or_else(|e| format!("{e:#}"), |_| schemes)
@@ -213,14 +215,14 @@ mod tests {
     fn a_running_agent_follows_the_switch_without_a_failed_request_and_never_goes_back() {
         run(async |dir| {
             let (cloud, trust) = (Mock::start(TOKEN).await, Trust::open(dir, "h", TOKEN, false).unwrap());
-            assert_eq!(cloud.asked_by(&trust).await, "http");
+            assert_eq!(cloud.requested_by(&trust).await, "http");
             cloud.enable_tls();
             cloud.acceptor.refuse_plain(true);
-            assert_eq!(cloud.asked_by(&trust).await, "https");
+            assert_eq!(cloud.requested_by(&trust).await, "https");
             let (other, restarted) = (Mock::start(TOKEN).await, Trust::open(dir, "h", TOKEN, false).unwrap());
-            assert!(other.asked_by(&restarted).await.contains("by TLS"));
+            assert!(other.requested_by(&restarted).await.contains("by TLS"));
             other.enable_tls();
-            assert!(other.asked_by(&restarted).await.contains("pinned CA"));
+            assert!(other.requested_by(&restarted).await.contains("pinned CA"));
         });
     }
 
@@ -229,13 +231,13 @@ mod tests {
         run(async |dir| {
             let (stranger, cloud) = (Mock::start("another").await, Mock::start(TOKEN).await);
             let trust = Trust::open(dir, "h", TOKEN, true).unwrap();
-            assert!(cloud.asked_by(&trust).await.contains("has no TLS"));
+            assert!(cloud.requested_by(&trust).await.contains("has no TLS"));
             let trust = Trust::open(dir, "h", TOKEN, false).unwrap();
             stranger.enable_tls();
-            assert!(stranger.asked_by(&trust).await.contains("is not taken"));
+            assert!(stranger.requested_by(&trust).await.contains("is not taken"));
             assert!(!dir.join(FILE).exists());
             cloud.enable_tls();
-            assert_eq!(cloud.asked_by(&trust).await, "https");
+            assert_eq!(cloud.requested_by(&trust).await, "https");
         });
     }
 
@@ -245,8 +247,8 @@ mod tests {
             let (plain, cloud) = (Mock::start(TOKEN).await, Mock::start(TOKEN).await);
             let trust =
                 Trust::open(dir, "h", &token::new(TOKEN, Some(&cloud.enable_tls().into())), false).unwrap();
-            assert!(plain.asked_by(&trust).await.contains("by TLS"));
-            assert_eq!(cloud.asked_by(&trust).await, "https");
+            assert!(plain.requested_by(&trust).await.contains("by TLS"));
+            assert_eq!(cloud.requested_by(&trust).await, "https");
             std::fs::write(dir.join(FILE), "").unwrap();
             assert!(
                 Trust::open(dir, "h", TOKEN, false).is_err(),

@@ -3,7 +3,7 @@
 use crate::answers::Waiter;
 use crate::folder::Folder;
 use host_state::usage::{self, INTERVAL_SECONDS, Point, Sample};
-use libvirt::core::{Order, Outcome};
+use libvirt::core::{Outcome, VirtCommand};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
@@ -16,9 +16,9 @@ fn now() -> u64 {
 }
 
 /// A lost sample is a gap in a graph, so nothing is synced, and no failure is told.
-async fn sample(folder: &Folder, hypervisor: &mpsc::Sender<(Order, Waiter)>, id: Uuid) -> Option<()> {
+async fn sample(folder: &Folder, hypervisor: &mpsc::Sender<(VirtCommand, Waiter)>, id: Uuid) -> Option<()> {
     let (waiter, result) = oneshot::channel();
-    hypervisor.send((Order::Count(id), waiter)).await.ok()?;
+    hypervisor.send((VirtCommand::Count(id), waiter)).await.ok()?;
     let Outcome::Counters(counters) = result.await.ok()?.ok()? else { return None };
     let (at, bytes) = Sample::new(now(), &counters)?.stored();
     let file = File::options().write(true).create(true).truncate(false).open(folder.usage(id));
@@ -26,7 +26,7 @@ async fn sample(folder: &Folder, hypervisor: &mpsc::Sender<(Order, Waiter)>, id:
 }
 
 /// Never ends. It asks for one guest at a time, so a hypervisor that hangs gets no pile of questions.
-pub async fn record(folder: Folder, hypervisor: mpsc::Sender<(Order, Waiter)>) {
+pub async fn record(folder: Folder, hypervisor: mpsc::Sender<(VirtCommand, Waiter)>) {
     loop {
         sleep(Duration::from_secs(INTERVAL_SECONDS - now() % INTERVAL_SECONDS)).await;
         for id in folder.all() {

@@ -75,7 +75,7 @@ pub enum BadCpuChoice {
     Contradiction(String),
 }
 
-fn words<'a>(key: &'static str, list: &'a str) -> Result<Vec<&'a str>, BadCpuChoice> {
+fn split_names<'a>(key: &'static str, list: &'a str) -> Result<Vec<&'a str>, BadCpuChoice> {
     let words = list.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty());
     let words: Vec<&str> = words.take(NAMES_MAX + 1).collect();
     if words.len() > NAMES_MAX { Err(BadCpuChoice::TooMany(key)) } else { Ok(words) }
@@ -94,10 +94,10 @@ impl CpuChoice {
             false => Err(BadCpuChoice::Name(key, shortened(word))),
         };
         let mut choice = CpuChoice::default();
-        for word in words(models_key, models)? {
+        for word in split_names(models_key, models)? {
             choice.models.push(name(models_key, word)?);
         }
-        for word in words(flags_key, flags)? {
+        for word in split_names(flags_key, flags)? {
             let feature = name(flags_key, word.strip_prefix(['+', '-']).unwrap_or(word))?.to_lowercase();
             let is_on = !word.starts_with('-');
             if choice.flags.insert(feature.clone(), is_on) == Some(!is_on) {

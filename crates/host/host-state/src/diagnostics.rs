@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 /// Figures by libvirt's names for them, such as `rd.bytes`.
 pub type Figures = BTreeMap<String, u64>;
 
-/// The reply to [`crate::About::Diagnostics`].
+/// The reply to [`crate::QuestionKind::Diagnostics`].
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Of each processor.

@@ -1,5 +1,5 @@
-//! The words between the cloud and its hosts: all that a host should have ([`Wanted`]), and what it says that
-//! it has ([`Told`]).
+//! The words between the cloud and its hosts: all that a host should have ([`DesiredHostState`]), and what it says that
+//! it has ([`AgentReport`]).
 //!
 //! Ring 2. They travel as JSON. A field of a later release gets a default, so a cloud and a host of
 //! neighbouring releases understand each other. [`sync`] brings a host only what has changed.
@@ -33,21 +33,22 @@ pub const MEMBERS_HEADER: &str = "loligo-members";
 
 /// All that a host should have.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct DesiredHostState {
     /// Names this state. The host sends it back, and gets an answer when there is another one.
     pub version: String,
     /// Servers, also those that should go.
     pub servers: Vec<Server>,
     /// Screens that somebody may look at now.
     #[serde(default)]
-    pub screens: Vec<Screen>,
+    #[serde(rename = "screens")]
+    pub consoles: Vec<ConsoleAccess>,
     /// The cloud's own cluster; nothing before the cloud has reached it.
     #[serde(default)]
     pub storage: Option<Storage>,
     /// Bridges, rules, leases and routers.
     #[serde(default)]
     pub network: Plan,
-    /// The host reports [`Told::processor`] and [`Told::guest_cpus`]. From format level 3 on.
+    /// The host reports [`AgentReport::processor`] and [`AgentReport::guest_cpus`]. From format level 3 on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reports_cpus: bool,
 }
@@ -70,8 +71,9 @@ pub struct Server {
     pub id: String,
     /// Its domain's name is made of this: `instance-0000000f`.
     pub number: u32,
-    /// Rises with everything that the cloud wants else. The host repeats it in [`Seen`].
-    pub wish: u64,
+    /// Rises with everything that the cloud wants else. The host repeats it in [`ObservedServer`].
+    #[serde(rename = "wish")]
+    pub revision: u64,
     /// The state that it should have.
     pub power: Power,
     /// Rises when the guest must begin anew.
@@ -139,7 +141,7 @@ pub enum Power {
 /// A disk of a server.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Disk {
-    /// Its id for [`Seen::devices`]: a volume's, or the image's name.
+    /// Its id for [`ObservedServer::devices`]: a volume's, or the image's name.
     pub id: String,
     /// Pool and image: `volumes/volume-...`.
     pub image: String,
@@ -301,7 +303,7 @@ pub struct Key {
 
 /// A screen that somebody may look at.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Screen {
+pub struct ConsoleAccess {
     /// The server.
     pub server: String,
     /// The word that lets somebody look.
@@ -315,7 +317,7 @@ pub struct Screen {
 
 /// News from a host.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Told {
+pub struct AgentReport {
     /// Absent in a mere sign of life, and from agents of release adac8ea.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<sequence::Sequence>,
@@ -324,11 +326,11 @@ pub struct Told {
     pub host: Option<Facts>,
     /// Servers about which there is news.
     #[serde(default)]
-    pub servers: Vec<Seen>,
+    pub servers: Vec<ObservedServer>,
     /// All ports that the host's network has connected: at first, and when that has changed.
     #[serde(default)]
     pub wired: Option<BTreeSet<String>>,
-    /// With [`Told::wired`]: all ports and routers that it could not set up, by their ids, with the reasons.
+    /// With [`AgentReport::wired`]: all ports and routers that it could not set up, by their ids, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, String>,
     /// The CPU models that it can run: at first, and when libvirt has started anew.
@@ -365,7 +367,8 @@ pub struct Facts {
     pub traits: Vec<String>,
     /// Where browsers find its screens: `http://10.0.0.1:6080`.
     #[serde(default)]
-    pub screens: Option<String>,
+    #[serde(rename = "screens")]
+    pub console_url: Option<String>,
     /// Its bridges to physical networks, by the names of these.
     #[serde(default)]
     pub bridges: BTreeMap<String, String>,
@@ -379,11 +382,12 @@ pub struct Facts {
 
 /// A server as it is on its host.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ObservedServer {
     /// Its id.
     pub id: String,
-    /// The last [`Server::wish`] that the host knew when it looked.
-    pub wish: u64,
+    /// The last [`Server::revision`] that the host knew when it looked.
+    #[serde(rename = "wish")]
+    pub revision: u64,
     /// [`Server::power`] and [`Server::start`] of this wish are true. Devices may still be on their way.
     pub done: bool,
     /// Its state.
@@ -398,7 +402,8 @@ pub struct Seen {
     pub devices: Vec<String>,
     /// The reason why something is not true yet.
     #[serde(default)]
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub last_error: Option<String>,
     /// So often it was tried in vain.
     #[serde(default)]
     pub tries: u32,
@@ -410,20 +415,20 @@ pub struct Seen {
     pub copies: Vec<disk_copy::Report>,
 }
 
-impl Seen {
+impl ObservedServer {
     /// The report of a simulated host, on which all that is wanted is true at once.
-    pub fn as_desired(s: &Server) -> Seen {
+    pub fn as_desired(s: &Server) -> ObservedServer {
         let disks = s.disks.iter().filter(|d| !d.leaves).map(|d| &d.id);
         let devices = disks.chain(s.ports.iter().filter(|p| !p.leaves).map(|p| &p.id));
-        Seen {
+        ObservedServer {
             id: s.id.clone(),
-            wish: s.wish,
+            revision: s.revision,
             done: true,
             power: s.power,
             started: s.start,
             ended: false,
             devices: devices.cloned().collect(),
-            trouble: None,
+            last_error: None,
             tries: 0,
             migration: None,
             copies: Vec::new(),
@@ -439,13 +444,13 @@ pub struct Question {
     /// The server.
     pub server: String,
     /// Its subject.
-    pub about: About,
+    pub about: QuestionKind,
 }
 
 /// The subject of a [`Question`].
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
-pub enum About {
+pub enum QuestionKind {
     /// The last lines that the guest wrote to its console; all of them without a number.
     Console(Option<u32>),
     /// The output of `uptime` on the host. The question names no server. From format level 2.
@@ -473,5 +478,6 @@ pub struct Reply {
     /// The question's number.
     pub id: u64,
     /// The answer, or the reason why there is none.
-    pub said: Result<Value, String>,
+    #[serde(rename = "said")]
+    pub result: Result<Value, String>,
 }

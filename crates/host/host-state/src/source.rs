@@ -44,7 +44,7 @@ pub struct IscsiSource {
 /// A Ceph cluster, and a user of it.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct RbdSource {
-    /// The cluster; `None` for that of [`crate::Wanted::storage`].
+    /// The cluster; `None` for that of [`crate::DesiredHostState::storage`].
     pub cluster: Option<RbdCluster>,
     /// The user, without `client.`.
     pub user: String,

@@ -4,7 +4,7 @@
 //! The agent names the generations that it has, and gets the content of the others. So the cloud keeps no
 //! session, and a lost response or another member needs no special case.
 
-use crate::{Question, Reply, Screen, Server, Storage, Wanted};
+use crate::{ConsoleAccess, DesiredHostState, Question, Reply, Server, Storage};
 use core::net::IpAddr;
 use hostnet_core::Plan;
 use hostnet_core::balancer::Balancer;
@@ -65,9 +65,9 @@ impl<T> Part<T> {
 /// All parts of a desired state. One that it does not list is gone.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Update {
-    /// As [`Wanted::version`].
+    /// As [`DesiredHostState::version`].
     pub version: String,
-    /// As [`Wanted::storage`].
+    /// As [`DesiredHostState::storage`].
     pub storage: Option<Storage>,
     /// What is on the host itself.
     pub local: Part<Local>,
@@ -85,13 +85,13 @@ pub struct Update {
 /// What is on a host itself.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Local {
-    /// As [`Wanted::servers`].
+    /// As [`DesiredHostState::servers`].
     pub servers: Vec<Part<Server>>,
-    /// As [`Wanted::screens`].
-    pub consoles: Vec<Screen>,
+    /// As [`DesiredHostState::consoles`].
+    pub consoles: Vec<ConsoleAccess>,
     /// The plan without peers, networks and groups.
     pub plan: Plan,
-    /// As [`Wanted::reports_cpus`].
+    /// As [`DesiredHostState::reports_cpus`].
     #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
     pub reports_cpus: bool,
 }
@@ -131,15 +131,15 @@ impl Update {
     }
 
     /// The whole state, if no content is missing.
-    fn whole(&self) -> Option<Wanted> {
+    fn whole(&self) -> Option<DesiredHostState> {
         fn contents<T: Clone>(parts: &[Part<T>]) -> Option<Vec<T>> {
             parts.iter().map(|part| part.content.clone()).collect()
         }
         let local = self.local.content.as_ref()?;
-        Some(Wanted {
+        Some(DesiredHostState {
             version: self.version.clone(),
             servers: contents(&local.servers)?,
-            screens: local.consoles.clone(),
+            consoles: local.consoles.clone(),
             storage: self.storage.clone(),
             network: Plan {
                 hosts: self.peers.content.clone()?,
@@ -167,13 +167,13 @@ impl Mirror {
 
     /// The whole state after an update. `None` if that leaves out a part which the mirror lacks: the mirror
     /// is empty then, so the next request gets everything.
-    pub fn apply(&mut self, mut update: Update) -> Option<Wanted> {
+    pub fn apply(&mut self, mut update: Update) -> Option<DesiredHostState> {
         if let Some(old) = self.0.take() {
             update.fill(old);
         }
-        let wanted = update.whole()?;
+        let desired = update.whole()?;
         self.0 = Some(update);
-        Some(wanted)
+        Some(desired)
     }
 }
 
@@ -218,7 +218,7 @@ mod tests {
     fn the_request_of_a_large_host_fits_into_a_body() {
         let mut mirror = Mirror::default();
         mirror.apply(update(&Vec::from_iter(u64::MAX - 9000..u64::MAX), &[].into())).unwrap();
-        let console = Reply { id: 1, said: Ok("x".repeat(100 << 10).into()) };
+        let console = Reply { id: 1, result: Ok("x".repeat(100 << 10).into()) };
         for replies in [vec![], vec![console]] {
             assert!(
                 serde_json::to_vec(&mirror.request("0123456789abcdef", replies)).unwrap().len() < 114_688

@@ -1,18 +1,18 @@
 //! What a released cloud sent to its agent. `tests/releases/record-stores.sh` records it.
 
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use serde_json::Value;
 
 #[test]
 fn a_state_of_release_0_2_is_read_and_written_as_it_was() {
     let mut saved: Value =
         serde_json::from_str(include_str!("../../../../tests/releases/0.2/desired-state.json")).unwrap();
-    let wanted: Wanted = serde_json::from_value(saved.clone()).unwrap();
-    assert_eq!(wanted.servers[0].disks.len(), 2);
+    let desired: DesiredHostState = serde_json::from_value(saved.clone()).unwrap();
+    assert_eq!(desired.servers[0].disks.len(), 2);
     // Hosts get no secrets of guests. That release's agent reads a state without them.
     let guest = saved["servers"][0]["guest"].as_object_mut().unwrap();
     assert!(guest.remove("admin_pass").is_some() && guest.remove("seed").is_some());
-    assert_eq!(serde_json::to_value(wanted).unwrap(), saved);
+    assert_eq!(serde_json::to_value(desired).unwrap(), saved);
 }
 
 /// Whether `written` has all of `saved`. A later release may add fields.
@@ -38,9 +38,9 @@ fn a_state_of_each_later_release_is_read_whole() {
     assert!(!later.is_empty());
     for number in later {
         let text = std::fs::read_to_string(format!("{folder}/{number}/desired-state.json")).unwrap();
-        let wanted: Wanted = serde_json::from_str(&text).unwrap();
-        assert_eq!(wanted.servers[0].disks.len(), 2);
-        let written = serde_json::to_value(wanted).unwrap();
+        let desired: DesiredHostState = serde_json::from_str(&text).unwrap();
+        assert_eq!(desired.servers[0].disks.len(), 2);
+        let written = serde_json::to_value(desired).unwrap();
         assert!(includes(&written, &serde_json::from_str(&text).unwrap()), "{number}: {written:#}");
     }
 }

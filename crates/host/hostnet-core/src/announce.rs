@@ -7,41 +7,41 @@ use core::net::{IpAddr, Ipv6Addr};
 use ipnet::IpNet;
 
 /// Seconds for which a router counts, and for which prefixes and name servers do.
-const ROUTER_LIFE: u16 = 1800;
-const PREFIX_LIFE: u32 = 86_400;
+const ROUTER_LIFETIME: u16 = 1800;
+const PREFIX_LIFETIME: u32 = 86_400;
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ICMP: u8 = 58;
 
 /// The whole packet, from the IPv6 header on, for all guests; `None` when the network has no such router.
 pub fn announcement(network: &Network) -> Option<Vec<u8>> {
-    let said: Vec<&Subnet> = network.subnets.iter().filter(|s| s.announce.is_some()).collect();
-    let router = said.first()?.announce.as_ref()?;
+    let announced: Vec<&Subnet> = network.subnets.iter().filter(|s| s.announce.is_some()).collect();
+    let router = announced.first()?.announce.as_ref()?;
     let mac = mac::bytes(&router.mac)?;
-    let all = || said.iter().filter_map(|s| s.announce.as_ref());
+    let all = || announced.iter().filter_map(|s| s.announce.as_ref());
     let flags =
         if all().any(|a| a.managed) { 0x80 } else { 0 } | if all().any(|a| a.other) { 0x40 } else { 0 };
     let mut m = vec![134, 0, 0, 0, 64, flags];
-    m.extend(ROUTER_LIFE.to_be_bytes());
+    m.extend(ROUTER_LIFETIME.to_be_bytes());
     m.extend([0; 8]);
     m.extend([1, 1]);
     m.extend(mac);
     m.extend([5, 1, 0, 0]);
     m.extend(network.mtu.to_be_bytes());
-    for s in &said {
+    for s in &announced {
         let IpNet::V6(net) = s.cidr else { continue };
         let auto = s.announce.as_ref().is_some_and(|a| a.auto);
         m.extend([3, 4, net.prefix_len(), if auto { 0xc0 } else { 0x80 }]);
-        m.extend(PREFIX_LIFE.to_be_bytes());
-        m.extend(PREFIX_LIFE.to_be_bytes());
+        m.extend(PREFIX_LIFETIME.to_be_bytes());
+        m.extend(PREFIX_LIFETIME.to_be_bytes());
         m.extend([0; 4]);
         m.extend(net.network().octets());
     }
-    let dns = said.iter().flat_map(|s| &s.dns);
+    let dns = announced.iter().flat_map(|s| &s.dns);
     let dns: Vec<Ipv6Addr> =
         dns.filter_map(|a| if let IpAddr::V6(a) = a { Some(*a) } else { None }).take(8).collect();
     if !dns.is_empty() {
         m.extend([25, 1 + 2 * dns.len() as u8, 0, 0]);
-        m.extend(u32::from(ROUTER_LIFE).to_be_bytes());
+        m.extend(u32::from(ROUTER_LIFETIME).to_be_bytes());
         dns.iter().for_each(|a| m.extend(a.octets()));
     }
     let from = mac::link_local(mac);
@@ -82,7 +82,7 @@ mod tests {
             dhcp: false,
             announce: Some(announce),
             dns: vec!["fd00::53".parse().unwrap()],
-            ways: Vec::new(),
+            host_routes: Vec::new(),
         };
         let mut network = Network {
             id: "n".into(),

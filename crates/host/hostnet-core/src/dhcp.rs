@@ -2,8 +2,8 @@
 //! remembered, so there is no lease to lose.
 
 use crate::dhcp_options::{self, CLASSLESS_ROUTES, NEXT_SERVER, ROUTER};
+use crate::kernel_objects::SERVICES;
 use crate::plan::{ExtraOption, Network, Port, Subnet};
-use crate::things::SERVICES;
 use crate::{mac, names};
 use core::net::{IpAddr, Ipv4Addr};
 use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode, UnknownOption};
@@ -99,7 +99,7 @@ fn routes(net: Ipv4Net, gateway: Option<Ipv4Addr>, s: &Subnet) -> Vec<(Ipv4Net, 
     let services = Ipv4Net::from(SERVICES);
     let mut routes = vec![(services, ON_LINK)];
     routes.extend(gateway.filter(|g| !net.contains(g)).map(|g| (Ipv4Net::from(g), ON_LINK)));
-    routes.extend(s.ways.iter().filter_map(|w| match (w.to, w.via) {
+    routes.extend(s.host_routes.iter().filter_map(|w| match (w.to, w.via) {
         (IpNet::V4(to), IpAddr::V4(via)) if to != services => Some((to.trunc(), via)),
         _ => None,
     }));
@@ -135,38 +135,38 @@ fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
 
 /// Answers a guest of this network, if there is anything to say. `ports` are those on this host.
 pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply> {
-    let asked = Message::decode(&mut Decoder::new(&sifted(packet)?)).ok()?;
-    if asked.opcode() != Opcode::BootRequest || asked.hlen() != 6 {
+    let request = Message::decode(&mut Decoder::new(&sifted(packet)?)).ok()?;
+    if request.opcode() != Opcode::BootRequest || request.hlen() != 6 {
         return None;
     }
-    let chaddr: [u8; 6] = asked.chaddr().try_into().ok()?;
+    let chaddr: [u8; 6] = request.chaddr().try_into().ok()?;
     let port = ports.iter().find(|p| p.network == network.id && mac::bytes(&p.mac) == Some(chaddr))?;
     let (ip, net, subnet) = lease(network, port)?;
-    let other = match asked.opts().get(OptionCode::ServerIdentifier) {
+    let other = match request.opts().get(OptionCode::ServerIdentifier) {
         Some(DhcpOption::ServerIdentifier(server)) => *server != SERVICES,
         _ => false,
     };
-    let wanted = match asked.opts().get(OptionCode::RequestedIpAddress) {
+    let requested = match request.opts().get(OptionCode::RequestedIpAddress) {
         Some(DhcpOption::RequestedIpAddress(a)) => *a,
-        _ => asked.ciaddr(),
+        _ => request.ciaddr(),
     };
-    let kind = match asked.opts().msg_type()? {
+    let kind = match request.opts().msg_type()? {
         MessageType::Discover => MessageType::Offer,
         MessageType::Request if other => return None,
-        MessageType::Request if wanted == ip => MessageType::Ack,
+        MessageType::Request if requested == ip => MessageType::Ack,
         // (It has the address of another network, or an old one.)
         MessageType::Request => MessageType::Nak,
         MessageType::Inform => MessageType::Ack,
         _ => return None,
     };
-    let is_inform = asked.opts().msg_type() == Some(MessageType::Inform);
+    let is_inform = request.opts().msg_type() == Some(MessageType::Inform);
     let is_nak = kind == MessageType::Nak;
     let yours = if is_inform || is_nak { Ipv4Addr::UNSPECIFIED } else { ip };
     let none = Ipv4Addr::UNSPECIFIED;
-    let ciaddr = if is_nak { none } else { asked.ciaddr() };
-    let mut reply = Message::new_with_id(asked.xid(), ciaddr, yours, none, none, &chaddr);
+    let ciaddr = if is_nak { none } else { request.ciaddr() };
+    let mut reply = Message::new_with_id(request.xid(), ciaddr, yours, none, none, &chaddr);
     reply.set_opcode(Opcode::BootReply);
-    if asked.flags().broadcast() {
+    if request.flags().broadcast() {
         reply.set_flags(Flags::default().set_broadcast());
     }
     let opts = reply.opts_mut();
@@ -182,10 +182,10 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
     let mut bytes = Vec::new();
     reply.encode(&mut Encoder::new(&mut bytes)).ok()?;
     bytes.resize(bytes.len().max(BYTES_MIN), 0);
-    let to = match asked.ciaddr() {
+    let to = match request.ciaddr() {
         _ if is_nak => Ipv4Addr::BROADCAST,
         a if a == ip => a,
-        _ if asked.flags().broadcast() => Ipv4Addr::BROADCAST,
+        _ if request.flags().broadcast() => Ipv4Addr::BROADCAST,
         _ => ip,
     };
     Some(Reply { to, bytes })
@@ -228,7 +228,7 @@ fn sample_network() -> (Network, Vec<Port>) {
         dhcp: true,
         announce: None,
         dns: Vec::new(),
-        ways: Vec::new(),
+        host_routes: Vec::new(),
     };
     let network = Network {
         id: "n".to_owned(),
@@ -261,9 +261,9 @@ fn sample_network() -> (Network, Vec<Port>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Way;
+    use crate::plan::Route;
 
-    fn told(network: &Network, ports: &[Port], packet: &[u8]) -> Option<(Ipv4Addr, Message)> {
+    fn decoded_reply(network: &Network, ports: &[Port], packet: &[u8]) -> Option<(Ipv4Addr, Message)> {
         let reply = answer(network, ports, packet)?;
         Some((reply.to, Message::decode(&mut Decoder::new(&reply.bytes)).unwrap()))
     }
@@ -284,16 +284,16 @@ mod tests {
         let [discover, request, wrong, inform, release] = samples().try_into().unwrap();
         let own = Ipv4Addr::new(10, 0, 0, 5);
         for (packet, kind) in [(&discover, MessageType::Offer), (&request, MessageType::Ack)] {
-            let (to, m) = told(&network, &ports, packet).unwrap();
+            let (to, m) = decoded_reply(&network, &ports, packet).unwrap();
             assert_eq!((to, m.yiaddr(), m.opts().msg_type(), m.xid()), (own, own, Some(kind), 7));
             assert_eq!(m.opts().get(OptionCode::InterfaceMtu), Some(&DhcpOption::InterfaceMtu(1450)));
         }
-        let (to, m) = told(&network, &ports, &wrong).unwrap();
+        let (to, m) = decoded_reply(&network, &ports, &wrong).unwrap();
         assert_eq!(
             (to, m.yiaddr(), m.opts().msg_type()),
             (Ipv4Addr::BROADCAST, Ipv4Addr::UNSPECIFIED, Some(MessageType::Nak))
         );
-        let (_, m) = told(&network, &ports, &inform).unwrap();
+        let (_, m) = decoded_reply(&network, &ports, &inform).unwrap();
         assert_eq!((m.yiaddr(), m.opts().get(OptionCode::AddressLeaseTime)), (Ipv4Addr::UNSPECIFIED, None));
         assert_eq!(answer(&network, &ports, &release), None);
         // Nobody else gets one.
@@ -306,32 +306,32 @@ mod tests {
     fn routes_lead_to_the_services_directly_and_hold_the_gateway() {
         let (mut network, ports) = sample_network();
         let discover = &samples()[0];
-        let ways = |n: &Network| match told(n, &ports, discover)
+        let routes = |n: &Network| match decoded_reply(n, &ports, discover)
             .unwrap()
             .1
             .opts()
             .get(OptionCode::ClasslessStaticRoute)
         {
-            Some(DhcpOption::ClasslessStaticRoute(ways)) => {
-                ways.iter().map(|(to, via)| format!("{to} {via}")).collect::<Vec<_>>()
+            Some(DhcpOption::ClasslessStaticRoute(routes)) => {
+                routes.iter().map(|(to, via)| format!("{to} {via}")).collect::<Vec<_>>()
             }
             _ => Vec::new(),
         };
-        assert_eq!(ways(&network), ["169.254.169.254/32 0.0.0.0", "0.0.0.0/0 10.0.0.1"]);
-        network.subnets[0].ways =
-            vec![Way { to: "10.7.0.0/16".parse().unwrap(), via: "10.0.0.9".parse().unwrap() }];
+        assert_eq!(routes(&network), ["169.254.169.254/32 0.0.0.0", "0.0.0.0/0 10.0.0.1"]);
+        network.subnets[0].host_routes =
+            vec![Route { to: "10.7.0.0/16".parse().unwrap(), via: "10.0.0.9".parse().unwrap() }];
         assert_eq!(
-            ways(&network),
+            routes(&network),
             ["169.254.169.254/32 0.0.0.0", "10.7.0.0/16 10.0.0.9", "0.0.0.0/0 10.0.0.1"]
         );
-        network.subnets[0].ways[0].to = IpAddr::V4(SERVICES).into();
+        network.subnets[0].host_routes[0].to = IpAddr::V4(SERVICES).into();
         network.subnets[0].gateway = Some("192.0.2.1".parse().unwrap());
         assert_eq!(
-            ways(&network),
+            routes(&network),
             ["169.254.169.254/32 0.0.0.0", "192.0.2.1/32 0.0.0.0", "0.0.0.0/0 192.0.2.1"]
         );
         network.subnets[0].gateway = None;
-        assert_eq!(ways(&network), ["169.254.169.254/32 0.0.0.0"]);
+        assert_eq!(routes(&network), ["169.254.169.254/32 0.0.0.0"]);
         network.subnets[0].dhcp = false;
         assert_eq!(answer(&network, &ports, discover), None);
     }
@@ -343,7 +343,7 @@ mod tests {
             [("mtu", "1300"), ("router", "10.0.0.9"), ("hostname", ""), ("server-ip-address", "10.0.0.7")];
         ports[0].dhcp_options =
             extra.map(|(name, value)| dhcp_options::encode(name, value, false).unwrap()).into();
-        let (_, m) = told(&network, &ports, &samples()[0]).unwrap();
+        let (_, m) = decoded_reply(&network, &ports, &samples()[0]).unwrap();
         let router = Ipv4Addr::new(10, 0, 0, 9);
         let routes = vec![(SERVICES.into(), Ipv4Addr::UNSPECIFIED), (Ipv4Net::default(), router)];
         for option in [
@@ -356,7 +356,7 @@ mod tests {
         assert_eq!((m.siaddr(), m.opts().get(OptionCode::Hostname)), (Ipv4Addr::new(10, 0, 0, 7), None));
         ports[0].dhcp_options =
             vec![dhcp_options::encode("server-ip-address", "2001:db8::7", false).unwrap()];
-        let (_, m) = told(&network, &ports, &samples()[0]).unwrap();
+        let (_, m) = decoded_reply(&network, &ports, &samples()[0]).unwrap();
         assert_eq!(m.sname().and_then(|name| name.split(|b| *b == 0).next()), Some(&b"2001:db8::7"[..]));
     }
 
@@ -365,7 +365,7 @@ mod tests {
         let (mut network, ports) = sample_network();
         let servers = [9, 1, 5].map(|n| Ipv4Addr::new(192, 0, 2, n));
         network.subnets[0].dns = servers.map(IpAddr::V4).into();
-        let (_, m) = told(&network, &ports, &samples()[0]).unwrap();
+        let (_, m) = decoded_reply(&network, &ports, &samples()[0]).unwrap();
         let option = DhcpOption::DomainNameServer(servers.into());
         assert_eq!(m.opts().get(OptionCode::DomainNameServer), Some(&option));
     }

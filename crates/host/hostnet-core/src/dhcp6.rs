@@ -1,9 +1,9 @@
 //! Answers to DHCPv6, as [`crate::dhcp`] has them for IPv4. A guest is known by its link-local address, which
 //! the filters tie to its port.
 
+use crate::kernel_objects::SERVICES_MAC;
 use crate::mac;
 use crate::plan::{Network, Port};
-use crate::things::SERVICES_MAC;
 use core::net::{IpAddr, Ipv6Addr};
 use dhcproto::v6::{
     DhcpOption, DhcpOptions, IAAddr, IANA, Message, MessageType, OptionCode, Status, StatusCode,
@@ -85,19 +85,19 @@ fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
 /// Answers a guest of this network, if there is anything to say. It goes back to where the question came
 /// from.
 pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) -> Option<Vec<u8>> {
-    let asked = Message::decode(&mut Decoder::new(&sifted(packet)?)).ok()?;
+    let request = Message::decode(&mut Decoder::new(&sifted(packet)?)).ok()?;
     let is_from = |p: &&Port| mac::bytes(&p.mac).is_some_and(|m| mac::link_local(m) == from);
     let port = ports.iter().filter(|p| p.network == network.id).find(is_from)?;
     if !network.subnets.iter().any(|s| s.dhcp && s.cidr.addr().is_ipv6()) {
         return None;
     }
-    if let Some(DhcpOption::ServerId(id)) = asked.opts().get(OptionCode::ServerId)
+    if let Some(DhcpOption::ServerId(id)) = request.opts().get(OptionCode::ServerId)
         && *id != server()
     {
         return None;
     }
-    let rapid = asked.opts().get(OptionCode::RapidCommit).is_some();
-    let kind = match asked.msg_type() {
+    let rapid = request.opts().get(OptionCode::RapidCommit).is_some();
+    let kind = match request.msg_type() {
         MessageType::Solicit if !rapid => MessageType::Advertise,
         MessageType::Solicit
         | MessageType::Request
@@ -109,19 +109,19 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
         | MessageType::Decline => MessageType::Reply,
         _ => return None,
     };
-    let mut reply = Message::new_with_id(kind, asked.xid());
+    let mut reply = Message::new_with_id(kind, request.xid());
     let opts = reply.opts_mut();
-    if let Some(id @ DhcpOption::ClientId(_)) = asked.opts().get(OptionCode::ClientId) {
+    if let Some(id @ DhcpOption::ClientId(_)) = request.opts().get(OptionCode::ClientId) {
         opts.insert(id.clone());
     }
     opts.insert(DhcpOption::ServerId(server()));
-    if rapid && asked.msg_type() == MessageType::Solicit {
+    if rapid && request.msg_type() == MessageType::Solicit {
         opts.insert(DhcpOption::RapidCommit);
     }
-    if asked.msg_type() == MessageType::Confirm {
+    if request.msg_type() == MessageType::Confirm {
         let status = confirmation(packet, &leases(network, port))?;
         opts.insert(DhcpOption::StatusCode(StatusCode { status, msg: String::new() }));
-    } else if let Some(DhcpOption::IANA(wanted)) = asked.opts().get(OptionCode::IANA) {
+    } else if let Some(DhcpOption::IANA(requested)) = request.opts().get(OptionCode::IANA) {
         let mut inner = DhcpOptions::new();
         let leases = leases(network, port);
         for addr in &leases {
@@ -137,7 +137,12 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
             let msg = "this port has no address that comes by DHCPv6".to_owned();
             inner.insert(DhcpOption::StatusCode(StatusCode { status: Status::NoAddrsAvail, msg }));
         }
-        opts.insert(DhcpOption::IANA(IANA { id: wanted.id, t1: LEASE / 2, t2: LEASE / 5 * 4, opts: inner }));
+        opts.insert(DhcpOption::IANA(IANA {
+            id: requested.id,
+            t1: LEASE / 2,
+            t2: LEASE / 5 * 4,
+            opts: inner,
+        }));
     }
     let dns = network.subnets.iter().flat_map(|s| &s.dns);
     let dns: Vec<Ipv6Addr> =

@@ -120,17 +120,17 @@ mod tests {
         let names = json!({"db": ["10.0.0.5", "fd00::5"], "many": many});
         let network = json!({"id": "a", "mtu": 1, "wire": "Local", "subnets": [], "remote": [], "domain": "x.org", "names": names});
         let network: Network = serde_json::from_value(network).unwrap();
-        let ask = |name: &str, kind| answer(&network, &query(name, kind));
-        assert!(ask("DB.x.org", A).is_some_and(|a| a[7] == 1 && a.ends_with(&[0, 4, 10, 0, 0, 5])));
-        assert!(ask("db.x.org", AAAA).is_some_and(|a| a[7] == 1 && a.ends_with(&[0, 0, 5])));
-        assert!(ask("db.x.org", 15).is_some_and(|a| a[7] == 0 && a[3] == 0x80), "the name exists");
+        let resolve = |name: &str, kind| answer(&network, &query(name, kind));
+        assert!(resolve("DB.x.org", A).is_some_and(|a| a[7] == 1 && a.ends_with(&[0, 4, 10, 0, 0, 5])));
+        assert!(resolve("db.x.org", AAAA).is_some_and(|a| a[7] == 1 && a.ends_with(&[0, 0, 5])));
+        assert!(resolve("db.x.org", 15).is_some_and(|a| a[7] == 0 && a[3] == 0x80), "the name exists");
         for name in ["5.0.0.10.in-addr.arpa", &format!("5.{}d.f.ip6.arpa", "0.".repeat(29))] {
-            assert!(ask(name, PTR).is_some_and(|a| a.ends_with(b"\x02db\x01x\x03org\0")), "{name}");
+            assert!(resolve(name, PTR).is_some_and(|a| a.ends_with(b"\x02db\x01x\x03org\0")), "{name}");
         }
-        assert!(ask("many.x.org", A).is_some_and(|a| a[7] == 30 && a.len() <= BYTES_MAX));
+        assert!(resolve("many.x.org", A).is_some_and(|a| a[7] == 30 && a.len() <= BYTES_MAX));
         for name in ["db", "dbx.org", "a.db.x.org", "web.x.org", "db.openstacklocal", "6.0.0.10.in-addr.arpa"]
         {
-            assert_eq!(ask(name, A), None, "{name}");
+            assert_eq!(resolve(name, A), None, "{name}");
         }
         let whole = query("db.x.org", A);
         assert!((0..whole.len()).all(|length| answer(&network, &whole[..length]).is_none()));

@@ -3,35 +3,36 @@
 //! A reason has the words of `ip` or `nft`, but no command: commands name hosts' addresses and other
 //! projects' ports.
 
+use crate::kernel_objects::Line;
 use crate::names;
-use crate::plan::{Leg, Plan, Router};
-use crate::things::Line;
+use crate::plan::{Plan, Router, RouterInterface};
 use std::collections::BTreeMap;
 
 /// Reasons, by the id of the port or router.
 pub type Faults = BTreeMap<String, String>;
 
-fn legs(router: &Router) -> impl Iterator<Item = &Leg> {
-    router.legs.iter().chain(router.exit.as_ref().map(|exit| &exit.leg))
+fn interfaces(router: &Router) -> impl Iterator<Item = &RouterInterface> {
+    router.interfaces.iter().chain(router.gateway.as_ref().map(|gateway| &gateway.interface))
 }
 
 /// The ids of the ports and routers in a network.
 pub fn users<'p>(plan: &'p Plan, network: &str) -> impl Iterator<Item = &'p String> {
-    let routers = plan.routers.iter().filter(move |r| legs(r).any(|l| l.network == network));
+    let routers = plan.routers.iter().filter(move |r| interfaces(r).any(|l| l.network == network));
     plan.ports.iter().filter(move |p| p.network == network).map(|p| &p.id).chain(routers.map(|r| &r.id))
 }
 
 /// The ports and routers that suffer when this line fails, and what they lack.
 fn affected<'p>(plan: &'p Plan, tag: &str, line: &Line) -> (Vec<&'p String>, &'static str) {
-    let has = |name: &str| line.space == name || line.text.split(' ').any(|word| word == name);
+    let has = |name: &str| line.netns == name || line.text.split(' ').any(|word| word == name);
     // A subport's line may name its parent, too.
     if let Some(port) =
         plan.ports.iter().filter(|p| has(&names::tap(&p.id))).max_by_key(|p| p.subport.is_some())
     {
         return (vec![&port.id], "the port's device");
     }
-    let is_of =
-        |r: &&Router| has(&names::router_space(tag, &r.id)) || legs(r).any(|l| has(&names::leg(&l.port)));
+    let is_of = |r: &&Router| {
+        has(&names::router_netns(tag, &r.id)) || interfaces(r).any(|l| has(&names::router_veth(&l.port)))
+    };
     if let Some(router) = plan.routers.iter().find(is_of) {
         return (vec![&router.id], "the router's devices, addresses or routes");
     }
@@ -39,7 +40,7 @@ fn affected<'p>(plan: &'p Plan, tag: &str, line: &Line) -> (Vec<&'p String>, &'s
     let is_entry = line.text.starts_with("neigh ") || line.text.starts_with("fdb ");
     for network in plan.networks.iter().map(|n| &n.id) {
         let ports = plan.ports.iter().filter(|p| p.network == *network);
-        if has(&names::services_space(tag, network)) || has(&names::services(network)) {
+        if has(&names::services_netns(tag, network)) || has(&names::services(network)) {
             let ports = ports.filter(|p| !is_entry || has(&p.mac));
             return (ports.map(|p| &p.id).collect(), "DHCP and metadata for the port");
         }

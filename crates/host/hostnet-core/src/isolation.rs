@@ -5,16 +5,16 @@
 //! nothing pass between the two. [`sysctls`] remove what the host has taken, and hold while a firewall's
 //! reload has flushed the rules. A flat network's bridge is the operator's, and the host may live on it.
 
+use crate::kernel_objects::{KernelObject, SERVICES_MAC, desired_objects};
 use crate::names;
 use crate::plan::Plan;
 use crate::table::{Set, Table, hook};
-use crate::things::{SERVICES_MAC, Thing, wanted};
 use std::collections::BTreeSet;
 
 /// Family, name and value of each setting that one of our devices has on the host.
-pub fn sysctls(device: &Thing) -> [(&'static str, &'static str, &'static str); 4] {
+pub fn sysctls(device: &KernelObject) -> [(&'static str, &'static str, &'static str); 4] {
     // Linux keeps IPv6 neighbours, which such a tunnel answers from, only on a device with IPv6.
-    let answers_for_guests = matches!(device, Thing::Tunnel { flooding: false, .. });
+    let answers_for_guests = matches!(device, KernelObject::Tunnel { flooding: false, .. });
     [
         ("ipv6", "accept_ra", "0"),
         ("ipv6", "disable_ipv6", if answers_for_guests { "0" } else { "1" }),
@@ -32,11 +32,11 @@ pub fn rules(table: &mut Table, plan: &Plan) {
     }
     let own: BTreeSet<String> = plan.networks.iter().map(|n| names::bridge(&n.id)).collect();
     let (services, taps) = (names::services(""), names::tap(""));
-    let things = wanted(plan, &table.name);
-    let plugged = things.iter().filter_map(|thing| thing.host_device().zip(thing.bridge()));
+    let objects = desired_objects(plan, &table.name);
+    let plugged = objects.iter().filter_map(|object| object.host_device().zip(object.bridge()));
     let isolated = plugged.filter(|(name, bridge)| own.contains(*bridge) || name.starts_with(&services));
     table.set("isolated", Set::devices(isolated.map(|(name, _)| name)));
-    let balancers = names::balancer_leg("", true);
+    let balancers = names::balancer_veth("", true);
     for (name, device) in [("input", "iifname"), ("output", "oifname")] {
         let rules =
             [hook(name, -30), format!("{device} @isolated drop"), format!("{device} \"{balancers}*\" drop")];

@@ -28,16 +28,16 @@ pub fn services(network: &str) -> String {
     of("los", network)
 }
 /// The host's end of a router's leg.
-pub fn leg(port: &str) -> String {
+pub fn router_veth(port: &str) -> String {
     of("lol", port)
 }
 /// The router's end of it.
-pub fn inner_leg(port: &str) -> String {
+pub fn router_inner_veth(port: &str) -> String {
     of("leg", port)
 }
 /// The host's end of a balancer's interface. The name says whether the host stays out of its network, so the
 /// filters need no change when a balancer comes.
-pub fn balancer_leg(port: &str, is_isolated: bool) -> String {
+pub fn balancer_veth(port: &str, is_isolated: bool) -> String {
     of(if is_isolated { "loa" } else { "loe" }, port)
 }
 /// The service end of [`services`].
@@ -52,15 +52,15 @@ pub fn host_mac(device: &str) -> String {
 }
 
 /// The namespace of a network's services. `tag` tells apart several clouds on one host.
-pub fn services_space(tag: &str, network: &str) -> String {
+pub fn services_netns(tag: &str, network: &str) -> String {
     format!("{tag}-net-{network}")
 }
 /// The namespace of a router.
-pub fn router_space(tag: &str, router: &str) -> String {
+pub fn router_netns(tag: &str, router: &str) -> String {
     format!("{tag}-router-{router}")
 }
 /// The namespace of a load balancer.
-pub fn balancer_space(tag: &str, balancer: &str) -> String {
+pub fn balancer_netns(tag: &str, balancer: &str) -> String {
     format!("{tag}-balancer-{balancer}")
 }
 

@@ -20,11 +20,11 @@ pub fn nat(tag: &str, r: &Router) -> String {
         let _ = writeln!(t, "{text}");
     };
     line(&format!("table inet {tag}\ndelete table inet {tag}\ntable inet {tag} {{"));
-    let Some(exit) = &r.exit else {
+    let Some(gateway) = &r.gateway else {
         line("}");
         return t;
     };
-    let out = names::inner_leg(&exit.leg.port);
+    let out = names::router_inner_veth(&gateway.interface.port);
     line("chain floating {\ntype nat hook prerouting priority -100; policy accept;");
     if let Some(to) = map(r.floating.iter().copied()) {
         line(&format!("dnat ip to ip daddr map {{ {to} }}"));
@@ -35,14 +35,14 @@ pub fn nat(tag: &str, r: &Router) -> String {
     }
     line("}\nchain forward {\ntype filter hook forward priority 0; policy accept;");
     // A guest that asks a neighbour by its floating address must get the answer from there, too.
-    for l in &r.legs {
-        let leg = names::inner_leg(&l.port);
-        line(&format!("iifname \"{leg}\" oifname \"{leg}\" ct status dnat meta mark set 1 accept"));
+    for l in &r.interfaces {
+        let device = names::router_inner_veth(&l.port);
+        line(&format!("iifname \"{device}\" oifname \"{device}\" ct status dnat meta mark set 1 accept"));
     }
     line("ct state established,related accept");
     line(&format!("iifname \"{out}\" ct status dnat accept"));
     // (Behind one address nobody can be reached by his own.)
-    if exit.snat {
+    if gateway.snat {
         line(&format!("iifname \"{out}\" meta nfproto ipv4 drop"));
     }
     line(
@@ -51,8 +51,8 @@ pub fn nat(tag: &str, r: &Router) -> String {
     if let Some(from) = map(r.floating.iter().map(|(floating, fixed)| (*fixed, *floating))) {
         line(&format!("oifname \"{out}\" snat ip to ip saddr map {{ {from} }}"));
     }
-    let own = exit.leg.ips.iter().map(|n| n.addr()).find(IpAddr::is_ipv4);
-    if let Some(own) = own.filter(|_| exit.snat) {
+    let own = gateway.interface.ips.iter().map(|n| n.addr()).find(IpAddr::is_ipv4);
+    if let Some(own) = own.filter(|_| gateway.snat) {
         line(&format!("oifname \"{out}\" meta nfproto ipv4 snat ip to {own}"));
     }
     line("}\n}");

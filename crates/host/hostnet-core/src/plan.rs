@@ -88,7 +88,8 @@ pub struct Subnet {
     /// Name servers. Without any it is the host's own.
     pub dns: Vec<IpAddr>,
     /// Ways that do not lead over the gateway.
-    pub ways: Vec<Way>,
+    #[serde(rename = "ways")]
+    pub host_routes: Vec<Route>,
 }
 
 /// The contents of a router's announcement.
@@ -106,7 +107,7 @@ pub struct Announce {
 
 /// A destination and the next hop.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Way {
+pub struct Route {
     /// Where to.
     pub to: IpNet,
     /// By whom.
@@ -228,11 +229,14 @@ pub struct Router {
     /// Its id.
     pub id: String,
     /// In subnets of its project.
-    pub legs: Vec<Leg>,
+    #[serde(rename = "legs")]
+    pub interfaces: Vec<RouterInterface>,
     /// Its way out.
-    pub exit: Option<Exit>,
+    #[serde(rename = "exit")]
+    pub gateway: Option<Gateway>,
     /// More ways.
-    pub ways: Vec<Way>,
+    #[serde(rename = "ways")]
+    pub routes: Vec<Route>,
     /// Floating addresses, each with the address that it leads to.
     pub floating: Vec<(IpAddr, IpAddr)>,
     /// Single ports of floating addresses.
@@ -253,7 +257,7 @@ pub struct Forwarding {
 
 /// A router's interface.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Leg {
+pub struct RouterInterface {
     /// Its port.
     pub port: String,
     /// The network that it is in.
@@ -266,9 +270,10 @@ pub struct Leg {
 
 /// The interface in an external network.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Exit {
+pub struct Gateway {
     /// The interface.
-    pub leg: Leg,
+    #[serde(rename = "leg")]
+    pub interface: RouterInterface,
     /// Where everything else goes.
     pub via: Vec<IpAddr>,
     /// Guests without a floating address go out by the router's own.
@@ -278,28 +283,32 @@ pub struct Exit {
 impl Plan {
     /// Something in it that does not look like what it should be, if there is any. It must get into no
     /// command.
-    pub fn strange_name(&self) -> Option<String> {
+    pub fn invalid_name(&self) -> Option<String> {
         let is_id = |id: &&str| {
             (1..=64).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
         };
         let is_mac = |m: &&str| crate::mac::bytes(m).is_some();
-        let legs = || self.routers.iter().flat_map(|r| r.legs.iter().chain(r.exit.as_ref().map(|e| &e.leg)));
+        let interfaces = || {
+            self.routers
+                .iter()
+                .flat_map(|r| r.interfaces.iter().chain(r.gateway.as_ref().map(|e| &e.interface)))
+        };
         let ids = self.networks.iter().map(|n| n.id.as_str());
         let ids = ids.chain(self.ports.iter().flat_map(|p| [p.id.as_str(), &p.network]));
         let ids = ids.chain(self.ports.iter().flat_map(|p| &p.groups).map(String::as_str));
         let ids = ids.chain(self.ports.iter().flat_map(|p| &p.subport).map(|s| s.parent.as_str()));
         let ids = ids.chain(self.groups.iter().map(|g| g.id.as_str()));
         let ids = ids.chain(self.routers.iter().map(|r| r.id.as_str()));
-        let mut ids = ids.chain(legs().flat_map(|l| [l.port.as_str(), &l.network]));
+        let mut ids = ids.chain(interfaces().flat_map(|l| [l.port.as_str(), &l.network]));
         let macs = self.ports.iter().flat_map(|p| [&p.mac].into_iter().chain(p.pairs.iter().map(|(m, _)| m)));
         let macs = macs.chain(self.networks.iter().flat_map(|n| &n.remote).map(|r| &r.mac));
-        let mut macs = macs.chain(legs().map(|l| &l.mac)).map(String::as_str);
+        let mut macs = macs.chain(interfaces().map(|l| &l.mac)).map(String::as_str);
         let bridges = self.networks.iter().filter_map(|n| match &n.wire {
             Wire::Bridge(name) | Wire::Vlan(name, _) => Some(name.as_str()),
             _ => None,
         });
         let mut bridges = bridges.filter(|b| !crate::names::is_device(b));
-        let strange = ids.find(|id| !is_id(id)).or_else(|| macs.find(|m| !is_mac(m)));
-        strange.or_else(|| bridges.next()).map(str::to_owned)
+        let invalid = ids.find(|id| !is_id(id)).or_else(|| macs.find(|m| !is_mac(m)));
+        invalid.or_else(|| bridges.next()).map(str::to_owned)
     }
 }

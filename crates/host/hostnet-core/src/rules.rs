@@ -6,10 +6,10 @@
 //! rules, and go before. What differs between ports is in their own chains, or in elements of named sets: see
 //! [`crate::delta`].
 
+use crate::kernel_objects::SERVICES_MAC;
 use crate::marks::{self, FROM, GUEST, HOOKS, Side, TO};
 use crate::plan::{Plan, Port, Rule, Subnet};
 use crate::table::{Set, Table, hook};
-use crate::things::SERVICES_MAC;
 use crate::{mac, names};
 use core::net::{IpAddr, Ipv6Addr};
 use ipnet::IpNet;

@@ -4,10 +4,10 @@
 //! addresses ([`receiver`]). A guest could pass that check, by a forged source or behind a host's own NAT, so
 //! its packets are dropped where they enter a physical network ([`senders`]).
 
+use crate::kernel_objects::VXLAN_PORT;
 use crate::names;
 use crate::plan::{Plan, Wire};
 use crate::table::{Set, Table, hook};
-use crate::things::VXLAN_PORT;
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -54,18 +54,20 @@ pub fn senders(table: &mut Table, plan: &Plan) {
     let physical = plan.networks.iter().filter(|n| matches!(n.wire, Wire::Bridge(_) | Wire::Vlan(..)));
     let physical: BTreeSet<&String> = physical.map(|n| &n.id).collect();
     let taps = plan.ports.iter().filter(|p| physical.contains(&p.network)).map(|p| names::tap(&p.id));
-    let legs = plan.routers.iter().flat_map(|r| r.legs.iter().chain(r.exit.as_ref().map(|e| &e.leg)));
-    let legs = legs.filter(|l| physical.contains(&l.network)).map(|l| names::leg(&l.port));
+    let interfaces =
+        plan.routers.iter().flat_map(|r| r.interfaces.iter().chain(r.gateway.as_ref().map(|e| &e.interface)));
+    let interfaces =
+        interfaces.filter(|l| physical.contains(&l.network)).map(|l| names::router_veth(&l.port));
     if physical.is_empty() {
         return;
     }
-    table.set("physical", Set::devices(taps.chain(legs)));
+    table.set("physical", Set::devices(taps.chain(interfaces)));
     let mut lines = vec![hook("prerouting", -290)];
     for (ip, kind, is_v6) in [("ip", "ipv4_addr", false), ("ip6", "ipv6_addr", true)] {
         table.set(format!("hosts-{ip}"), Set::of(kind).with(hosts(plan, is_v6)));
         // Balancers are in no plan that comes here, so their legs go by their names.
         let balancers =
-            [true, false].map(|is_isolated| format!("\"{}*\"", names::balancer_leg("", is_isolated)));
+            [true, false].map(|is_isolated| format!("\"{}*\"", names::balancer_veth("", is_isolated)));
         for devices in ["@physical".to_owned()].into_iter().chain(balancers) {
             lines.push(format!("udp dport {VXLAN_PORT} iifname {devices} {ip} daddr @hosts-{ip} drop"));
         }

@@ -2,8 +2,8 @@
 //! host may live on them.
 
 use crate::faults::{self, Faults};
+use crate::kernel_objects::KernelObject;
 use crate::plan::{Plan, Wire};
-use crate::things::Thing;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,13 +38,17 @@ pub fn refused(plan: &Plan, links: &Value) -> BTreeMap<String, String> {
 }
 
 /// Takes the devices of the [`refused`] networks out of `wanted`, and gives the faults that follow.
-pub fn protect(plan: &Plan, refused: &BTreeMap<String, String>, wanted: &mut BTreeSet<Thing>) -> Faults {
+pub fn protect(
+    plan: &Plan,
+    refused: &BTreeMap<String, String>,
+    desired: &mut BTreeSet<KernelObject>,
+) -> Faults {
     let mut faults = unmapped(plan);
     for n in &plan.networks {
         let Some(reason) = refused.get(&n.id) else { continue };
-        wanted.retain(|t| match &n.wire {
+        desired.retain(|t| match &n.wire {
             Wire::Bridge(name) => t.bridge() != Some(name),
-            Wire::Vlan(name, _) => !matches!(t, Thing::Vlan { parent, .. } if parent == name),
+            Wire::Vlan(name, _) => !matches!(t, KernelObject::Vlan { parent, .. } if parent == name),
             _ => true,
         });
         let reason = format!("The host cannot set up the network's devices: {reason}");
@@ -56,7 +60,7 @@ pub fn protect(plan: &Plan, refused: &BTreeMap<String, String>, wanted: &mut BTr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::things::wanted;
+    use crate::kernel_objects::desired_objects;
     use serde_json::json;
 
     #[test]
@@ -82,15 +86,16 @@ mod tests {
                 }],
             }))
             .unwrap();
-            let mut things = wanted(&plan, "t");
+            let mut objects = desired_objects(&plan, "t");
             assert_eq!(
-                protect(&plan, &refused(&plan, &links), &mut things).contains_key("b"),
+                protect(&plan, &refused(&plan, &links), &mut objects).contains_key("b"),
                 is_refused,
                 "{wire}"
             );
-            let is_outside =
-                |t: &Thing| matches!(t, Thing::Vlan { .. }) || t.bridge().is_some_and(|b| b != "lob-a");
-            assert_eq!(things.iter().any(is_outside), !is_refused, "{wire}");
+            let is_outside = |t: &KernelObject| {
+                matches!(t, KernelObject::Vlan { .. }) || t.bridge().is_some_and(|b| b != "lob-a")
+            };
+            assert_eq!(objects.iter().any(is_outside), !is_refused, "{wire}");
         }
     }
 }

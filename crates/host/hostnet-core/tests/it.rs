@@ -2,10 +2,10 @@
 //! made it so (`golden/hosts.txt`). The hosts are those of `tests/clients/n_hosts.sh`.
 
 use hostnet_core::delta::Delta;
-use hostnet_core::plan::{Group, Network, Port, Rule, Way, Wire};
+use hostnet_core::kernel_objects::{desired_objects, difference};
+use hostnet_core::observed::{self, NamespaceDump};
+use hostnet_core::plan::{Group, Network, Port, Route, Rule, Wire};
 use hostnet_core::quarantine::Quarantine;
-use hostnet_core::seen::{self, Space};
-use hostnet_core::things::{difference, wanted};
 use hostnet_core::{Plan, changes, faults, filters, flows, names, nat};
 use proptest::prelude::*;
 use serde_json::Value;
@@ -23,11 +23,11 @@ fn recorded() -> Vec<(Value, Plan)> {
     };
     lines.map(one).collect()
 }
-fn space(v: &Value) -> Space {
-    Space {
+fn netns(v: &Value) -> NamespaceDump {
+    NamespaceDump {
         links: v["links"].clone(),
         addresses: v["addresses"].clone(),
-        ways: [v["ways"][0].clone(), v["ways"][1].clone()],
+        routes: [v["ways"][0].clone(), v["ways"][1].clone()],
         neighbours: v["neighbours"].clone(),
     }
 }
@@ -35,16 +35,16 @@ fn space(v: &Value) -> Space {
 #[test]
 fn a_kernel_that_is_equal_to_its_plan_is_seen_to_be() {
     for (v, plan) in recorded() {
-        let spaces: BTreeMap<String, Space> =
-            v["spaces"].as_object().unwrap().iter().map(|(name, s)| (name.clone(), space(s))).collect();
-        let seen = seen::things(TAG, &space(&v["host"]), &v["stations"], &spaces);
-        let (remove, make) = difference(&seen, &wanted(&plan, TAG), TAG);
+        let namespaces: BTreeMap<String, NamespaceDump> =
+            v["spaces"].as_object().unwrap().iter().map(|(name, s)| (name.clone(), netns(s))).collect();
+        let observed = observed::objects(TAG, &netns(&v["host"]), &v["stations"], &namespaces);
+        let (remove, make) = difference(&observed, &desired_objects(&plan, TAG), TAG);
         let lines: Vec<String> = remove.iter().chain(&make).map(ToString::to_string).collect();
         assert!(lines.is_empty(), "{}: {}", v["name"], lines.join("\n"));
         // Somebody else's devices are nobody's business here.
-        assert!(seen::things("other", &space(&v["host"]), &v["stations"], &BTreeMap::new()).is_empty());
+        assert!(observed::objects("other", &netns(&v["host"]), &v["stations"], &BTreeMap::new()).is_empty());
         // All of it goes, and nothing else does.
-        let (remove, make) = difference(&seen, &wanted(&Plan::default(), TAG), TAG);
+        let (remove, make) = difference(&observed, &desired_objects(&Plan::default(), TAG), TAG);
         assert!(make.is_empty() && !remove.is_empty());
         assert!(remove.iter().all(|l| !l.text.contains("br-ext")), "{remove:?}");
     }
@@ -55,7 +55,7 @@ fn the_texts_are_those_that_a_kernel_took() {
     let mut text = String::new();
     for (v, plan) in recorded() {
         let name = v["name"].as_str().unwrap();
-        let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
+        let (_, make) = difference(&Default::default(), &desired_objects(&plan, TAG), TAG);
         writeln!(text, "== {name}: ip and bridge").unwrap();
         make.iter().for_each(|l| writeln!(text, "{l}").unwrap());
         let tables = [flows::flows, filters::text].map(|f| f(TAG, &plan));
@@ -74,7 +74,7 @@ fn the_texts_are_those_that_a_kernel_took() {
 #[test]
 fn a_line_that_fails_is_the_fault_of_those_who_need_it() {
     for (_, plan) in recorded() {
-        let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
+        let (_, make) = difference(&Default::default(), &desired_objects(&plan, TAG), TAG);
         for line in make {
             let faults = faults::of_lines(&plan, TAG, &[(line.clone(), Some("no".to_owned()))]);
             let failed: Vec<&String> = faults.keys().collect();
@@ -83,7 +83,7 @@ fn a_line_that_fails_is_the_fault_of_those_who_need_it() {
                 assert_eq!(failed, [&port.id], "{line}");
             } else if let Some(router) = plan.routers.iter().find(|r| line.to_string().contains(&r.id)) {
                 assert_eq!(failed, [&router.id], "{line}");
-            } else if line.space.is_empty() && ["neigh", "fdb"].iter().any(|w| line.text.starts_with(w)) {
+            } else if line.netns.is_empty() && ["neigh", "fdb"].iter().any(|w| line.text.starts_with(w)) {
                 assert!(failed.is_empty(), "{line} is about a port of another host");
             } else {
                 let ports = plan.ports.iter().filter(|p| faults.contains_key(&p.id));
@@ -100,10 +100,16 @@ fn a_line_that_fails_is_the_fault_of_those_who_need_it() {
 #[test]
 fn a_routers_own_default_route_replaces_that_of_its_gateway() {
     let (_, mut plan) = recorded().into_iter().find(|(_, plan)| !plan.routers.is_empty()).unwrap();
-    let via =
-        plan.routers[0].legs[0].ips.iter().find(|ip| ip.addr().is_ipv4()).unwrap().hosts().last().unwrap();
-    plan.routers[0].ways = vec![Way { to: "0.0.0.0/0".parse().unwrap(), via }];
-    let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
+    let via = plan.routers[0].interfaces[0]
+        .ips
+        .iter()
+        .find(|ip| ip.addr().is_ipv4())
+        .unwrap()
+        .hosts()
+        .last()
+        .unwrap();
+    plan.routers[0].routes = vec![Route { to: "0.0.0.0/0".parse().unwrap(), via }];
+    let (_, make) = difference(&Default::default(), &desired_objects(&plan, TAG), TAG);
     let defaults: Vec<_> = make.iter().filter(|l| l.text.starts_with("route replace 0.0.0.0/0")).collect();
     assert!(defaults.len() == 1 && defaults[0].text.contains(&format!("via {via} ")), "{defaults:?}");
 }
@@ -219,7 +225,7 @@ proptest! {
                 }
                 all
             });
-            (&before - &after, &after - &before, difference(&wanted(old, TAG), &wanted(new, TAG), TAG))
+            (&before - &after, &after - &before, difference(&desired_objects(old, TAG), &desired_objects(new, TAG), TAG))
         };
         let [a, b] = changes::narrow(&old, &new);
         prop_assert_eq!(steps(&a, &b), steps(&old, &new));
@@ -233,19 +239,19 @@ proptest! {
     /// In any plan: no port is without its filters, and packets that they do not allow are dropped.
     #[test]
     fn no_port_is_without_its_filters(plan in plans()) {
-        prop_assert_eq!(plan.strange_name(), None);
+        prop_assert_eq!(plan.invalid_name(), None);
         let text = filters::text(TAG, &plan);
         prop_assert!(!text.contains("priority 0;"), "br_netfilter would skip that chain");
         for p in &plan.ports {
             let (short, tap) = (&p.id[..11], names::tap(&p.id));
-            for way in ["from", "to"] {
-                let entry = format!("\"{tap}\" : jump {way}-{short}");
+            for direction in ["from", "to"] {
+                let entry = format!("\"{tap}\" : jump {direction}-{short}");
                 prop_assert!(text.contains(&entry), "{}", entry);
-                let lines = chain(&text, &format!("{way}-{short}"));
+                let lines = chain(&text, &format!("{direction}-{short}"));
                 prop_assert_eq!(lines.starts_with(&["ether type 0x8100 drop", "ether type 0x88a8 drop"]), p.is_untagged);
                 let is_open = p.up && !p.security;
                 prop_assert_eq!(lines.last().copied(), Some(if is_open { "accept" } else { "drop" }));
-                if p.up && p.security && way == "from" {
+                if p.up && p.security && direction == "from" {
                     // Nothing passes, or reaches a group, but under one of the port's own MAC addresses.
                     let macs = || p.pairs.iter().map(|(mac, _)| mac).chain([&p.mac]);
                     for line in lines.iter().filter(|l| !l.ends_with("drop")) {

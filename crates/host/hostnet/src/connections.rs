@@ -19,7 +19,7 @@ pub fn export(tag: &str, taps: &[String]) -> Result<Vec<Connection>, Failure> {
                 run("nft", &["--json", "--numeric", "list", "set", "bridge", &table, &set], "", false)?;
             let listing = serde_json::from_str(&listing).map_err(|e| Failure::Refused {
                 program: "nft",
-                says: format!("its JSON is unreadable: {e}"),
+                message: format!("its JSON is unreadable: {e}"),
             })?;
             all.extend(read(&set, &listing));
         }

@@ -1,7 +1,7 @@
 //! The host's own IP stack: what it supports, and that it stays off our devices.
 
 use hostnet_core::isolation::sysctls;
-use hostnet_core::things::Thing;
+use hostnet_core::kernel_objects::KernelObject;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use std::collections::BTreeSet;
@@ -22,9 +22,9 @@ pub static HAS_IPV6: LazyLock<bool> = LazyLock::new(|| {
 });
 
 /// The things that this kernel can have.
-pub fn supported(mut things: BTreeSet<Thing>) -> BTreeSet<Thing> {
-    things.retain(|thing| thing.ipv6_device().is_none() || *HAS_IPV6);
-    things
+pub fn supported(mut objects: BTreeSet<KernelObject>) -> BTreeSet<KernelObject> {
+    objects.retain(|object| object.ipv6_device().is_none() || *HAS_IPV6);
+    objects
 }
 
 /// The index of a device of the host. One that is made anew has another.
@@ -34,10 +34,10 @@ pub fn index(device: &str) -> io::Result<u32> {
 
 /// Sets the [`sysctls`] of those of these devices that exist. The kernel forgets a device's settings for
 /// IPv6 whenever its MTU is too small for that.
-pub fn isolate(things: &BTreeSet<Thing>) {
-    for thing in things {
-        let Some(device) = thing.host_device() else { continue };
-        for (family, name, value) in sysctls(thing) {
+pub fn isolate(objects: &BTreeSet<KernelObject>) {
+    for object in objects {
+        let Some(device) = object.host_device() else { continue };
+        for (family, name, value) in sysctls(object) {
             let path = format!("/proc/sys/net/{family}/conf/{device}/{name}");
             let set = |old: String| if old.trim() == value { Ok(()) } else { fs::write(&path, value) };
             if let Err(e) = fs::read_to_string(&path).and_then(set)

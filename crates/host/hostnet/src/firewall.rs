@@ -94,7 +94,7 @@ fn load_with_flows(tag: &str, text: &str) -> Result<(), Failure> {
 fn check(tag: &str, plan: &Plan) -> Result<Option<String>, Failure> {
     match run("nft", &["--check", "-f", "-"], &filters::text(tag, plan), false) {
         Ok(_) => Ok(None),
-        Err(Failure::Refused { says, .. }) if !says.is_empty() => Ok(Some(faults::of_rules(&says))),
+        Err(Failure::Refused { message, .. }) if !message.is_empty() => Ok(Some(faults::of_rules(&message))),
         // It did not run, or was killed: no port is to blame.
         Err(e) => Err(e),
     }

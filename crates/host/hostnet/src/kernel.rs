@@ -3,12 +3,12 @@
 use crate::devices;
 use crate::firewall::{Firewall, Watch};
 use crate::links::LinkWatch;
+use crate::netns::inside;
 use crate::program::{Failure, run};
-use crate::space::inside;
 use hostnet_core::faults::{self, Faults};
+use hostnet_core::kernel_objects::{KernelObject, Line, desired_objects, difference};
+use hostnet_core::observed::{self, NamespaceDump};
 use hostnet_core::plan::Router;
-use hostnet_core::seen::{self, Space};
-use hostnet_core::things::{Line, Thing, difference, wanted};
 use hostnet_core::{Plan, changes, names, nat, uplinks};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,34 +65,34 @@ type Errors = BTreeMap<String, String>;
 fn values(text: &str) -> Vec<Value> {
     serde_json::Deserializer::from_str(text).into_iter().map_while(Result::ok).collect()
 }
-fn look(space: &str, family: &[&str], lines: &str) -> Result<Vec<Value>, Failure> {
+fn query_ip(netns: &str, family: &[&str], lines: &str) -> Result<Vec<Value>, Failure> {
     let mut args: Vec<&str> = Vec::new();
-    if !space.is_empty() {
-        args.extend(["-n", space]);
+    if !netns.is_empty() {
+        args.extend(["-n", netns]);
     }
     args.extend_from_slice(family);
     args.extend(["-json", "-details", "-batch", "-"]);
     Ok(values(&run("ip", &args, lines, true)?))
 }
 
-fn read_space(name: &str) -> Result<Space, Failure> {
+fn read_netns(name: &str) -> Result<NamespaceDump, Failure> {
     let lines = "link show\naddress show\nneigh show nud permanent\nroute show proto static\n";
-    let mut seen = look(name, &[], lines)?.into_iter();
-    let mut next = || seen.next().unwrap_or_default();
+    let mut outputs = query_ip(name, &[], lines)?.into_iter();
+    let mut next = || outputs.next().unwrap_or_default();
     let (links, addresses, neighbours, v4) = (next(), next(), next(), next());
     let v6 = if name.is_empty() {
         Value::Null
     } else {
-        look(name, &["-6"], "route show proto static\n")?.pop().unwrap_or_default()
+        query_ip(name, &["-6"], "route show proto static\n")?.pop().unwrap_or_default()
     };
-    Ok(Space { links, addresses, neighbours, ways: [v4, v6] })
+    Ok(NamespaceDump { links, addresses, neighbours, routes: [v4, v6] })
 }
 
 /// Runs lines of one program and namespace.
 fn run_batch(lines: &[Line], flags: &[&str], ignores_errors: bool) -> Result<String, Failure> {
     let text: String = lines.iter().map(|l| format!("{}\n", l.text)).collect();
-    let (program, space) = (if lines[0].is_bridge { "bridge" } else { "ip" }, lines[0].space.as_str());
-    let args = if space.is_empty() { flags.to_vec() } else { [&["-n", space], flags].concat() };
+    let (program, netns) = (if lines[0].is_bridge { "bridge" } else { "ip" }, lines[0].netns.as_str());
+    let args = if netns.is_empty() { flags.to_vec() } else { [&["-n", netns], flags].concat() };
     run(program, &args, &text, ignores_errors)
 }
 
@@ -133,28 +133,28 @@ impl Kernel {
         &self.tag
     }
 
-    fn seen(&self, host: &Space) -> Result<BTreeSet<Thing>, Failure> {
+    fn observe(&self, host: &NamespaceDump) -> Result<BTreeSet<KernelObject>, Failure> {
         let stations =
             values(&run("bridge", &["-json", "fdb", "show"], "", false)?).pop().unwrap_or_default();
         let all = values(&run("ip", &["-json", "netns", "list"], "", false)?).pop().unwrap_or_default();
-        let own = [names::services_space(&self.tag, ""), names::router_space(&self.tag, "")];
+        let own = [names::services_netns(&self.tag, ""), names::router_netns(&self.tag, "")];
         let names = all.as_array().into_iter().flatten().filter_map(|s| s["name"].as_str());
         let names = names.filter(|n| own.iter().any(|o| n.starts_with(o.as_str())));
-        let mut spaces = BTreeMap::new();
+        let mut namespaces = BTreeMap::new();
         for name in names {
-            spaces.insert(name.to_owned(), read_space(name)?);
+            namespaces.insert(name.to_owned(), read_netns(name)?);
         }
-        Ok(seen::things(&self.tag, host, &stations, &spaces))
+        Ok(observed::objects(&self.tag, host, &stations, &namespaces))
     }
 
     /// Runs lines, those of one program and namespace together. With `errors`, each runs alone: `ip` gives up
     /// a whole batch at an argument that it does not like, in spite of `-force`.
     fn change(lines: &[Line], mut errors: Option<&mut Errors>) -> Result<(), Failure> {
         let is_batch = errors.is_none();
-        for group in lines.chunk_by(|a, b| is_batch && a.is_bridge == b.is_bridge && a.space == b.space) {
+        for group in lines.chunk_by(|a, b| is_batch && a.is_bridge == b.is_bridge && a.netns == b.netns) {
             match (run_batch(group, &["-force", "-batch", "-"], is_batch), &mut errors) {
-                (Err(Failure::Refused { says, .. }), Some(errors)) => {
-                    let error = says.lines().next().unwrap_or_default().trim_start_matches("Error: ");
+                (Err(Failure::Refused { message, .. }), Some(errors)) => {
+                    let error = message.lines().next().unwrap_or_default().trim_start_matches("Error: ");
                     // A line that makes what is there already is not the cause.
                     if !["File exists", "resource busy"].iter().any(|there| error.ends_with(there)) {
                         errors.insert(group[0].to_string(), error.to_owned());
@@ -194,20 +194,20 @@ impl Kernel {
             self.last = Some(plan.clone());
             return Ok(Applied::default());
         }
-        if let Some(name) = plan.strange_name() {
+        if let Some(name) = plan.invalid_name() {
             return Err(Failure::Name(name));
         }
-        let (mut wanted, mut host) = (devices::supported(wanted(plan, &self.tag)), read_space("")?);
+        let (mut desired, mut host) = (devices::supported(desired_objects(plan, &self.tag)), read_netns("")?);
         self.refused = uplinks::refused(plan, &host.links);
-        let unsafe_uplinks = uplinks::protect(plan, &self.refused, &mut wanted);
-        self.filters.retain(|space, _| wanted.contains(&Thing::Space(space.clone())));
+        let unsafe_uplinks = uplinks::protect(plan, &self.refused, &mut desired);
+        self.filters.retain(|netns, _| desired.contains(&KernelObject::Namespace(netns.clone())));
         let (mut faults, mut errors, mut left) = (Faults::new(), Errors::new(), Vec::new());
         for round in 0..=ROUNDS {
-            devices::isolate(&wanted);
+            devices::isolate(&desired);
             if round > 0 {
-                host = read_space("")?;
+                host = read_netns("")?;
             }
-            let (remove, make) = difference(&self.seen(&host)?, &wanted, &self.tag);
+            let (remove, make) = difference(&self.observe(&host)?, &desired, &self.tag);
             let before = std::mem::replace(&mut left, [&remove[..], &make[..]].concat());
             if round == ROUNDS || round > 0 && left.is_empty() || round > 1 && left == before {
                 break;
@@ -218,13 +218,13 @@ impl Kernel {
             if round == 0 {
                 faults = self.firewall.apply(plan)?;
             }
-            let (spaces, others): (Vec<Line>, Vec<Line>) =
+            let (namespaces, others): (Vec<Line>, Vec<Line>) =
                 make.into_iter().partition(|l| l.text.starts_with("netns add "));
-            Kernel::change(&spaces, errors.as_deref_mut())?;
-            for space in spaces.iter().map(|line| line.text.trim_start_matches("netns add ")) {
+            Kernel::change(&namespaces, errors.as_deref_mut())?;
+            for netns in namespaces.iter().map(|line| line.text.trim_start_matches("netns add ")) {
                 // If it is missing, the next round shows that.
-                if let Err(e) = self.set_up(space) {
-                    tracing::debug!("namespace {space}: {e}");
+                if let Err(e) = self.set_up(netns) {
+                    tracing::debug!("namespace {netns}: {e}");
                 }
             }
             for router in &plan.routers {
@@ -247,20 +247,20 @@ impl Kernel {
     fn change_ports(&mut self, last: &Plan, plan: &Plan) -> bool {
         let [old, new] = changes::narrow(last, plan);
         let is_simple = changes::changed_networks(&old, &new).is_empty() && old.routers == new.routers;
-        if !is_simple || new.strange_name().is_some() || !uplinks::unmapped(&new).is_empty() {
+        if !is_simple || new.invalid_name().is_some() || !uplinks::unmapped(&new).is_empty() {
             return false;
         }
-        let [before, after] = [&old, &new].map(|plan| devices::supported(wanted(plan, &self.tag)));
+        let [before, after] = [&old, &new].map(|plan| devices::supported(desired_objects(plan, &self.tag)));
         let (gone, added) = (&before - &after, &after - &before);
-        let is_of_port = |thing: &Thing| match thing {
+        let is_of_port = |object: &KernelObject| match object {
             // A tap that is made anew loses its subports.
-            Thing::Tap { name, .. } => {
+            KernelObject::Tap { name, .. } => {
                 ![&gone, &added].iter().all(|side| side.iter().any(|t| t.host_device() == Some(name)))
             }
-            Thing::Vlan { .. }
-            | Thing::Neighbour { .. }
-            | Thing::Station { .. }
-            | Thing::FloodTarget { .. } => true,
+            KernelObject::Vlan { .. }
+            | KernelObject::Neighbour { .. }
+            | KernelObject::Station { .. }
+            | KernelObject::FloodTarget { .. } => true,
             _ => false,
         };
         if !gone.iter().chain(&added).all(is_of_port) {
@@ -276,7 +276,7 @@ impl Kernel {
 
     /// Runs lines up to the first that fails. True if none does.
     fn run_all(lines: &[Line]) -> bool {
-        let mut groups = lines.chunk_by(|a, b| a.is_bridge == b.is_bridge && a.space == b.space);
+        let mut groups = lines.chunk_by(|a, b| a.is_bridge == b.is_bridge && a.netns == b.netns);
         groups.all(|group| run_batch(group, &["-batch", "-"], false).is_ok())
     }
 
@@ -305,30 +305,30 @@ impl Kernel {
     /// Puts a router's filters in force, if they are not. If they are refused, it forwards nothing, and the
     /// reason is returned.
     fn filter(&mut self, router: &Router) -> Option<String> {
-        let (space, text) = (names::router_space(&self.tag, &router.id), nat::nat(&self.tag, router));
-        let known = self.filters.get(&space);
+        let (netns, text) = (names::router_netns(&self.tag, &router.id), nat::nat(&self.tag, router));
+        let known = self.filters.get(&netns);
         if let Some((_, reason)) = known.filter(|(old, _)| *old == text) {
             return reason.clone();
         }
         // An earlier process may have died between making the namespace and setting it up.
-        let ready = if known.is_none() { self.set_up(&space) } else { Ok(()) };
-        let load = |text: &str| run("ip", &["netns", "exec", &space, "nft", "-f", "-"], text, false);
+        let ready = if known.is_none() { self.set_up(&netns) } else { Ok(()) };
+        let load = |text: &str| run("ip", &["netns", "exec", &netns, "nft", "-f", "-"], text, false);
         let reason = match ready.and_then(|()| load(&text)) {
             Ok(_) => None,
-            Err(Failure::Refused { says, .. }) => Some(faults::of_rules(&says)),
+            Err(Failure::Refused { message, .. }) => Some(faults::of_rules(&message)),
             Err(e) => Some(format!("The host cannot set up the router: {e}")),
         };
         // If not even these load, the cause is not in the router's rules, and they are tried again.
         if reason.is_none() || load(&nat::closed(&self.tag)).is_ok() {
-            self.filters.insert(space, (text, reason.clone()));
+            self.filters.insert(netns, (text, reason.clone()));
         }
         reason
     }
 
     /// The settings of a new namespace.
-    fn set_up(&mut self, space: &str) -> Result<(), Failure> {
-        self.filters.remove(space);
-        let is_router = space.starts_with(&names::router_space(&self.tag, ""));
+    fn set_up(&mut self, netns: &str) -> Result<(), Failure> {
+        self.filters.remove(netns);
+        let is_router = netns.starts_with(&names::router_netns(&self.tag, ""));
         let forwards = if is_router { "1" } else { "0" };
         let set = move || {
             for (name, value) in [
@@ -351,7 +351,7 @@ impl Kernel {
             }
             Ok(())
         };
-        inside(space, set).map_err(|source| Failure::Program { program: "sysctl", source })
+        inside(netns, set).map_err(|source| Failure::Program { program: "sysctl", source })
     }
 
     /// Removes all that is its own.

@@ -15,12 +15,12 @@ pub enum Failure {
         source: io::Error,
     },
     /// It says that something is wrong.
-    #[error("{program}: {says}")]
+    #[error("{program}: {message}")]
     Refused {
         /// Its name.
         program: &'static str,
         /// Its own words.
-        says: String,
+        message: String,
     },
     /// The plan names something that no command may get.
     #[error("the plan has the name {0:?}")]
@@ -48,12 +48,12 @@ pub fn run(program: &'static str, args: &[&str], input: &str, is_batch: bool) ->
     let writer = std::thread::spawn(move || stdin.as_mut().map(|s| s.write_all(text.as_bytes())));
     let out = child.wait_with_output().map_err(broken)?;
     let _ = writer.join();
-    let says = String::from_utf8_lossy(&out.stderr).trim().to_owned();
+    let message = String::from_utf8_lossy(&out.stderr).trim().to_owned();
     if !out.status.success() && !is_batch {
-        return Err(Failure::Refused { program, says });
+        return Err(Failure::Refused { program, message });
     }
-    if !says.is_empty() {
-        tracing::debug!("{program}: {says}");
+    if !message.is_empty() {
+        tracing::debug!("{program}: {message}");
     }
     Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }

@@ -2,10 +2,10 @@
 //! routers, names, and metadata.
 
 use crate::devices::{self, HAS_IPV6};
-use crate::names::{OwnNames, forward, relay};
-use crate::space::inside;
+use crate::netns::inside;
+use crate::resolver::{OwnNames, forward, relay};
+use hostnet_core::kernel_objects::{IPV6_MIN_MTU, SERVICES};
 use hostnet_core::plan::Network;
-use hostnet_core::things::{IPV6_MIN_MTU, SERVICES};
 use hostnet_core::{Plan, announce, dhcp, dhcp6, dns, names};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::cell::RefCell;
@@ -37,7 +37,7 @@ const BYTES_MAX: usize = 1500;
 
 /// The guest that asks for its metadata. The filters see to it that nobody else has its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asker {
+pub struct MetadataClient {
     /// The network.
     pub network: String,
     /// The port.
@@ -49,7 +49,7 @@ pub struct Asker {
 /// The work on one connection.
 pub type Served = Pin<Box<dyn Future<Output = ()>>>;
 /// Answers a guest's HTTP on this connection.
-pub type Metadata = Rc<dyn Fn(Asker, TcpStream) -> Served>;
+pub type Metadata = Rc<dyn Fn(MetadataClient, TcpStream) -> Served>;
 
 /// See the module's documentation. It lives on one thread, in a `LocalSet`.
 pub struct Services {
@@ -150,10 +150,10 @@ impl Services {
     /// When a network's sockets cannot be opened; the others are served.
     pub fn update(&mut self, plan: &Plan) -> io::Result<()> {
         *self.plan.borrow_mut() = plan.clone();
-        let wanted: BTreeSet<&String> = plan.ports.iter().map(|p| &p.network).collect();
-        self.running.retain(|network, _| wanted.contains(network));
+        let desired: BTreeSet<&String> = plan.ports.iter().map(|p| &p.network).collect();
+        self.running.retain(|network, _| desired.contains(network));
         let mut result = Ok(());
-        for network in plan.networks.iter().filter(|n| wanted.contains(&n.id)) {
+        for network in plan.networks.iter().filter(|n| desired.contains(&n.id)) {
             if let Err(e) = self.serve(network) {
                 result =
                     Err(io::Error::new(e.kind(), format!("the services of network {}: {e}", network.id)));
@@ -178,7 +178,7 @@ impl Services {
             return Ok(());
         }
         let has_ipv6 = *HAS_IPV6 && network.mtu >= IPV6_MIN_MTU;
-        let sockets = inside(&names::services_space(&self.tag, id), move || sockets(has_ipv6))?;
+        let sockets = inside(&names::services_netns(&self.tag, id), move || sockets(has_ipv6))?;
         let (advertisement, current) = watch::channel(advertisement);
         let tasks = self.start(id, sockets, current)?;
         self.running.insert(id.clone(), Running { link, tasks, advertisement });
@@ -191,25 +191,25 @@ impl Services {
         s: Sockets,
         advertisement: watch::Receiver<Advertisement>,
     ) -> io::Result<Vec<AbortHandle>> {
-        let here = || (network.to_owned(), self.plan.clone());
+        let context = || (network.to_owned(), self.plan.clone());
         let udp = |socket: Socket| UdpSocket::from_std(socket.into());
         let tcp = |socket: Socket| TcpListener::from_std(socket.into());
         let metadata = tcp(s.metadata)?;
-        let (id, plan) = here();
+        let (id, plan) = context();
         let answer = self.metadata.clone();
         let metadata = accept(metadata, move |stream, from| {
             let plan = plan.borrow();
             let port = plan.ports.iter().find(|p| p.network == id && p.ips.contains(&from))?;
-            let asker = Asker { network: id.clone(), port: port.id.clone(), address: from };
-            Some(answer(asker, stream))
+            let client = MetadataClient { network: id.clone(), port: port.id.clone(), address: from };
+            Some(answer(client, stream))
         });
-        let (id, plan) = here();
+        let (id, plan) = context();
         let own: OwnNames =
             Rc::new(move |message| dns::answer(plan.borrow().networks.iter().find(|n| n.id == id)?, message));
         let by_udp = forward(udp(s.names)?, own.clone());
         let names_tcp =
             accept(tcp(s.names_tcp)?, move |stream, _| Some(Box::pin(relay(stream, own.clone()))));
-        let (a, b) = (here(), here());
+        let (a, b) = (context(), context());
         let mut tasks: Vec<Served> = vec![
             Box::pin(serve_dhcp(udp(s.dhcp)?, a.0, a.1)),
             Box::pin(by_udp),
@@ -231,15 +231,15 @@ impl Services {
 
 /// Takes connections, only so many at a time.
 async fn accept(listener: TcpListener, serve: impl Fn(TcpStream, IpAddr) -> Option<Served>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, from)) => {
                 if let Some(served) = serve(stream, from.ip()) {
                     tokio::task::spawn_local(async move {
                         served.await;
-                        drop(place);
+                        drop(permit);
                     });
                 }
             }
@@ -284,8 +284,8 @@ async fn serve_dhcp6(socket: UdpSocket, network: String, plan: Rc<RefCell<Plan>>
 
 /// Announces the network's router: when it comes or changes, when a guest asks, and from time to time.
 async fn announce(
-    asked: UdpSocket,
-    says: UdpSocket,
+    solicitations: UdpSocket,
+    sender: UdpSocket,
     device: u32,
     mut advertisement: watch::Receiver<Advertisement>,
 ) {
@@ -296,7 +296,7 @@ async fn announce(
         tokio::select! {
             _ = every.tick() => {}
             Ok(()) = advertisement.changed() => {}
-            received = asked.recv_from(&mut packet) => {
+            received = solicitations.recv_from(&mut packet) => {
                 if !received.is_ok_and(|(n, _)| n > 0 && packet[0] == SOLICITATION) {
                     continue;
                 }
@@ -304,7 +304,7 @@ async fn announce(
         }
         let found = advertisement.borrow_and_update().clone();
         if let Some(packet) = found {
-            let _ = says.send_to(&packet, to).await;
+            let _ = sender.send_to(&packet, to).await;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `loligo hostnet`: makes this host's networks equal to a plan in a file. For tests, and for a host whose
 //! agent is away.
 
-use crate::{Asker, Kernel, Metadata, Served, Services, Watch};
+use crate::{Kernel, Metadata, MetadataClient, Served, Services, Watch};
 use hostnet_core::Plan;
 use std::rc::Rc;
 use std::time::Instant;
@@ -23,9 +23,9 @@ fn read(file: &str) -> Result<Plan> {
 
 /// A guest learns who it is, and nothing more: an agent has the rest.
 fn who_you_are() -> Metadata {
-    Rc::new(|asker: Asker, mut stream: TcpStream| -> Served {
+    Rc::new(|client: MetadataClient, mut stream: TcpStream| -> Served {
         Box::pin(async move {
-            let text = format!("{}\n", asker.port);
+            let text = format!("{}\n", client.port);
             let head = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", text.len());
             let _ = stream.write_all(format!("{head}{text}").as_bytes()).await;
             let _ = stream.shutdown().await;

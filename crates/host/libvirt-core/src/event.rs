@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 /// Events that are registered for, by libvirt's numbers: lifecycle, device removed, job with a disk, pass of
 /// a migration, job done, removal failed.
-pub(crate) const WANTED: [i32; 6] = [0, 15, 16, 20, 21, 22];
+pub(crate) const SUBSCRIBED: [i32; 6] = [0, 15, 16, 20, 21, 22];
 
 /// See the module's documentation.
 #[derive(Clone, Debug, PartialEq)]

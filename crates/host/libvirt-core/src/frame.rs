@@ -55,7 +55,7 @@ fn frame(head: &Head, payload: &impl Xdr) -> Zeroizing<Vec<u8>> {
 }
 
 /// A frame that says or answers that we live (procedures 1 and 2).
-pub fn sign_of_life(procedure: u32) -> Zeroizing<Vec<u8>> {
+pub fn keepalive(procedure: u32) -> Zeroizing<Vec<u8>> {
     frame(&Head { program: KEEPALIVE, version: 1, procedure, kind: MESSAGE, serial: 0, status: 0 }, &())
 }
 

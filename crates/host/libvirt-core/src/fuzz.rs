@@ -2,12 +2,12 @@
 
 use crate::block_copy::{CopyStep, DiskCopy};
 use crate::calls;
-use crate::jobs::{Jobs, Manner};
+use crate::command::{Secret, SecretKind, Stop, VirtCommand};
+use crate::jobs::{JobTimeouts, Jobs};
 use crate::link::Link;
 use crate::migration::MigrationStep;
-use crate::order::{Order, Secret, SecretKind, Stop};
 use crate::xdr::Hidden;
-use crate::xml::{DeviceName, Disk, Element, Seen, Source};
+use crate::xml::{DeviceName, Disk, Element, ObservedDomain, Source};
 use bytes::Bytes;
 use std::time::Duration;
 use uuid::Uuid;
@@ -27,7 +27,7 @@ pub fn fuzz_daemon(data: &[u8]) {
 }
 
 fn busy() -> Jobs {
-    let mut jobs = Jobs::new("qemu:///system", Manner::default());
+    let mut jobs = Jobs::new("qemu:///system", JobTimeouts::default());
     let secret = Secret {
         uuid: DOMAIN,
         kind: SecretKind::Ceph,
@@ -45,22 +45,22 @@ fn busy() -> Jobs {
         serial: None,
         options: Default::default(),
     };
-    let orders = [
-        Order::Copy(DOMAIN, Box::new(DiskCopy { from: String::new(), to, step: CopyStep::Pivot })),
-        Order::Detach(DOMAIN, DeviceName::Disk("vdb".to_owned())),
-        Order::Stop(DOMAIN, Stop::Guest(Duration::from_secs(60))),
-        Order::Grow(DOMAIN, "vda".to_owned(), 1),
-        Order::Console(DOMAIN),
-        Order::Keep(secret),
-        Order::Observe,
-        Order::Migrate(DOMAIN, MigrationStep::Progress),
-        Order::Migrate(DOMAIN, MigrationStep::Discard),
-        Order::CpuFeatures { accelerated: true },
-        Order::Processor { accelerated: true },
-        Order::GuestCpu(DOMAIN),
+    let commands = [
+        VirtCommand::Copy(DOMAIN, Box::new(DiskCopy { from: String::new(), to, step: CopyStep::Pivot })),
+        VirtCommand::Detach(DOMAIN, DeviceName::Disk("vdb".to_owned())),
+        VirtCommand::Stop(DOMAIN, Stop::Guest(Duration::from_secs(60))),
+        VirtCommand::Grow(DOMAIN, "vda".to_owned(), 1),
+        VirtCommand::Console(DOMAIN),
+        VirtCommand::Keep(secret),
+        VirtCommand::Observe,
+        VirtCommand::Migrate(DOMAIN, MigrationStep::Progress),
+        VirtCommand::Migrate(DOMAIN, MigrationStep::Discard),
+        VirtCommand::CpuFeatures { accelerated: true },
+        VirtCommand::Processor { accelerated: true },
+        VirtCommand::GuestCpu(DOMAIN),
     ];
-    for (ticket, order) in (0..).zip(orders) {
-        jobs.ask(Duration::ZERO, ticket, order);
+    for (ticket, command) in (0..).zip(commands) {
+        jobs.submit(Duration::ZERO, ticket, command);
     }
     jobs.connected(Duration::ZERO);
     jobs
@@ -121,7 +121,7 @@ fn call(data: &[u8]) {
 
 fn description(data: &[u8]) {
     let Ok(element) = Element::parse(&String::from_utf8_lossy(data)) else { return };
-    let _ = Seen::of(&element);
+    let _ = ObservedDomain::of(&element);
     let again = Element::parse(&element.to_xml());
     assert!(again.is_ok(), "our own XML cannot be read: {again:?}");
 }
@@ -138,16 +138,16 @@ pub fn samples() -> Vec<Vec<u8>> {
     let (mut stream, mut script) = (vec![0], vec![1]);
     for line in GOLDEN.lines() {
         let parts: Vec<Vec<u8>> = line.split('\t').skip(1).map(bytes).collect();
-        let [asked, answer] = &parts[..] else { continue };
+        let [request, answer] = &parts[..] else { continue };
         stream.extend(u32::try_from(answer.len() + 4).unwrap_or_default().to_be_bytes());
         stream.extend(answer);
         let payload = answer.get(HEAD..).unwrap_or_default();
         script.extend(u16::try_from(payload.len()).unwrap_or_default().to_be_bytes());
         script.extend(payload);
-        let Some(number) = asked.first_chunk::<12>().map(|b| u32::from(b[11])) else { continue };
-        let place = calls::NAMES.iter().position(|(_, n, _)| *n == number).unwrap_or_default();
-        let arguments = asked.get(HEAD..).unwrap_or_default();
-        let lengths = [place, arguments.len()].map(|n| u16::try_from(n).unwrap_or_default().to_be_bytes());
+        let Some(number) = request.first_chunk::<12>().map(|b| u32::from(b[11])) else { continue };
+        let index = calls::NAMES.iter().position(|(_, n, _)| *n == number).unwrap_or_default();
+        let arguments = request.get(HEAD..).unwrap_or_default();
+        let lengths = [index, arguments.len()].map(|n| u16::try_from(n).unwrap_or_default().to_be_bytes());
         out.push([&[2][..], &lengths.concat(), arguments, payload].concat());
     }
     let xml = "<domain><devices><disk><target dev='vdb'/><alias name='a'/></disk></devices>&amp;</domain>";

@@ -1,9 +1,9 @@
-//! Virtual machines by libvirt: its protocol, its XML, and the steps that carry out an [`Order`].
+//! Virtual machines by libvirt: its protocol, its XML, and the steps that carry out an [`VirtCommand`].
 //!
 //! Ring 2 (cores): no sockets, no clock. Crate `libvirt` is the shell with the socket.
 //!
 //! - [`Link`] is one connection to libvirt's daemon: calls, answers, events, signs of life.
-//! - [`xml::Domain`] describes a virtual machine (libvirt's word for it is *domain*); [`xml::Seen`] is what
+//! - [`xml::Domain`] describes a virtual machine (libvirt's word for it is *domain*); [`xml::ObservedDomain`] is what
 //!   is read back.
 //! - [`Jobs`] carries out orders over any connection. Each order may be given twice, so each may also begin
 //!   anew after a broken connection.
@@ -17,6 +17,7 @@
 mod block_copy;
 #[allow(missing_docs)] // Fields are named as in libvirt's protocol.
 pub mod calls;
+mod command;
 pub mod contract;
 mod event;
 mod fake;
@@ -25,21 +26,21 @@ pub mod fuzz;
 mod jobs;
 mod link;
 mod migration;
-mod order;
 mod refusal;
 mod values;
 pub mod xdr;
 pub mod xml;
 
 pub use block_copy::{CopyState, CopyStep, DiskCopy};
+pub use command::{
+    Console, Fault, Hypervisor, Observed, Outcome, Report, Secret, SecretKind, State, Stop, Ticket,
+    VirtCommand,
+};
 pub use event::{Event, Lifecycle};
-pub use fake::{Fake, Machine, Temper, Writer};
-pub use jobs::{Jobs, Manner};
+pub use fake::{Fake, FaultProfile, Machine, Writer};
+pub use jobs::{JobTimeouts, Jobs};
 pub use link::{Broken, CallError, CallId, Link};
 pub use migration::MigrationStep;
-pub use order::{
-    Console, Fault, Hypervisor, Observed, Order, Outcome, Report, Secret, SecretKind, State, Stop, Ticket,
-};
 pub use refusal::{ErrorNumber, Refusal};
 pub use values::{BlockInfo, DomainRef, NodeInfo, Param, Record, SecretRef, Value};
 pub use xdr::Hidden;

@@ -8,7 +8,7 @@
 //! either. The others wait here.
 
 use crate::event::Event;
-use crate::frame::{Frames, Head, KEEPALIVE, MESSAGE, REMOTE, REPLY, Request, sign_of_life};
+use crate::frame::{Frames, Head, KEEPALIVE, MESSAGE, REMOTE, REPLY, Request, keepalive};
 use crate::refusal::Refusal;
 use crate::xdr::{self, BadBytes};
 use bytes::Bytes;
@@ -60,7 +60,7 @@ pub enum Broken {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingCall {
     /// `None` when nobody waits any more. The daemon still has it.
     call: Option<CallId>,
     until: Duration,
@@ -73,7 +73,7 @@ pub struct Link {
     calls: u64,
     serial: u32,
     waiting: VecDeque<(CallId, Request, Duration)>,
-    asked: BTreeMap<u32, Asked>,
+    pending: BTreeMap<u32, PendingCall>,
     signs: VecDeque<Zeroizing<Vec<u8>>>,
     done: VecDeque<(CallId, Result<Bytes, CallError>)>,
     events: VecDeque<Event>,
@@ -90,7 +90,7 @@ impl Link {
             calls: 0,
             serial: 0,
             waiting: VecDeque::new(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             signs: VecDeque::new(),
             done: VecDeque::new(),
             events: VecDeque::new(),
@@ -123,7 +123,7 @@ impl Link {
             (KEEPALIVE, MESSAGE) => {
                 // (A daemon that asks without end and reads no answer gets a few.)
                 if head.procedure == PING && self.signs.len() < CALLS_MAX {
-                    self.signs.push_back(sign_of_life(PONG));
+                    self.signs.push_back(keepalive(PONG));
                 }
             }
             (REMOTE, MESSAGE) if payload.len() > EVENT_BYTES_MAX => {
@@ -132,13 +132,13 @@ impl Link {
             (REMOTE, MESSAGE) => self.events.extend(Event::decode(head.procedure, &payload)?),
             (_, MESSAGE) => {}
             (_, REPLY) => {
-                let unasked = || Broken::Unasked(head.kind, head.serial);
-                let asked = self.asked.remove(&head.serial).ok_or_else(unasked)?;
+                let unsolicited = || Broken::Unasked(head.kind, head.serial);
+                let pending = self.pending.remove(&head.serial).ok_or_else(unsolicited)?;
                 let answer = match head.status {
                     0 => Ok(payload),
                     _ => Err(CallError::Refused(xdr::decode::<Refusal>(&payload)?)),
                 };
-                self.done.extend(asked.call.map(|id| (id, answer)));
+                self.done.extend(pending.call.map(|id| (id, answer)));
             }
             _ => return Err(Broken::Unasked(head.kind, head.serial)),
         }
@@ -153,10 +153,10 @@ impl Link {
             done.extend(late(*until).then_some((*id, Err(CallError::Late))));
             !late(*until)
         });
-        for asked in self.asked.values_mut().filter(|a| late(a.until)) {
-            self.done.extend(asked.call.take().map(|id| (id, Err(CallError::Late))));
+        for pending in self.pending.values_mut().filter(|a| late(a.until)) {
+            self.done.extend(pending.call.take().map(|id| (id, Err(CallError::Late))));
         }
-        if self.asked.len() >= CALLS_MAX && self.asked.values().all(|a| a.call.is_none()) {
+        if self.pending.len() >= CALLS_MAX && self.pending.values().all(|a| a.call.is_none()) {
             // Nothing could ever be asked again.
             return Err(Broken::Silent);
         }
@@ -167,15 +167,15 @@ impl Link {
             self.pings += 1;
             // (A host that slept for an hour asks once, too, and waits for the answer.)
             self.quiet_since = now;
-            self.signs.push_back(sign_of_life(PING));
+            self.signs.push_back(keepalive(PING));
         }
         Ok(())
     }
 
     /// When [`Link::tick`] has something to do next.
     pub fn wake_at(&self) -> Duration {
-        let asked = self.asked.values().filter(|a| a.call.is_some()).map(|a| a.until);
-        let calls = self.waiting.iter().map(|(_, _, until)| *until).chain(asked).min();
+        let pending = self.pending.values().filter(|a| a.call.is_some()).map(|a| a.until);
+        let calls = self.waiting.iter().map(|(_, _, until)| *until).chain(pending).min();
         let sign = self.quiet_since + SILENCE;
         calls.map_or(sign, |c| c.min(sign))
     }
@@ -185,12 +185,12 @@ impl Link {
         if let Some(sign) = self.signs.pop_front() {
             return Some(sign);
         }
-        if self.asked.len() >= CALLS_MAX {
+        if self.pending.len() >= CALLS_MAX {
             return None;
         }
         let (id, request, until) = self.waiting.pop_front()?;
         self.serial = self.serial.wrapping_add(1);
-        self.asked.insert(self.serial, Asked { call: Some(id), until });
+        self.pending.insert(self.serial, PendingCall { call: Some(id), until });
         Some(request.numbered(self.serial))
     }
 
@@ -248,22 +248,22 @@ mod tests {
     #[test]
     fn a_silent_daemon_is_asked_and_then_given_up() {
         let mut link = Link::new(Duration::ZERO);
-        let mut asked = 0;
+        let mut pings = 0;
         let silent_at = loop {
             let now = link.wake_at();
             if link.tick(now) == Err(Broken::Silent) {
                 break now;
             }
-            asked += std::iter::from_fn(|| link.poll_transmit()).count();
+            pings += std::iter::from_fn(|| link.poll_transmit()).count();
         };
-        assert_eq!((asked, silent_at), (5, Duration::from_secs(30)));
+        assert_eq!((pings, silent_at), (5, Duration::from_secs(30)));
         // One word, and it lives.
         let mut link = Link::new(Duration::ZERO);
         link.tick(SILENCE).expect("only the first question");
-        link.receive(SILENCE, &sign_of_life(PONG)).expect("an answer");
+        link.receive(SILENCE, &keepalive(PONG)).expect("an answer");
         assert_eq!(link.wake_at(), SILENCE * 2);
         link.poll_transmit();
-        link.receive(SILENCE, &sign_of_life(PING)).expect("a question");
-        assert_eq!(link.poll_transmit(), Some(sign_of_life(PONG)));
+        link.receive(SILENCE, &keepalive(PING)).expect("a question");
+        assert_eq!(link.poll_transmit(), Some(keepalive(PONG)));
     }
 }

@@ -9,7 +9,7 @@
 use crate::xml::Domain;
 use std::time::Duration;
 
-/// A step of [`crate::Order::Migrate`].
+/// A step of [`crate::VirtCommand::Migrate`].
 #[derive(Clone, Debug)]
 pub enum MigrationStep {
     /// Source: describes the running guest ([`crate::Outcome::Begun`]). It changes nothing.

@@ -10,7 +10,9 @@ use libvirt::core::contract::{self, Stage};
 use libvirt::core::xml::{
     Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Interface, Listen, Nic, Rbd, Source, Vnc,
 };
-use libvirt::core::{Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, SecretKind, Stop};
+use libvirt::core::{
+    Fault, Hidden, Hypervisor, JobTimeouts, Outcome, Report, Secret, SecretKind, Stop, VirtCommand,
+};
 use libvirt::{Address, Libvirt};
 use std::io::BufRead;
 use std::time::Duration;
@@ -18,8 +20,11 @@ use uuid::Uuid;
 
 const USAGE: &str = "usage: hypervisor URI MONITOR:PORT USER KEYFILE POOL FOLDER";
 /// Guests here answer at once, or never.
-const MANNER: Manner =
-    Manner { order: Duration::from_secs(30), ask_again: Duration::from_millis(500), asks: 4 };
+const MANNER: JobTimeouts = JobTimeouts {
+    command: Duration::from_secs(30),
+    retry_interval: Duration::from_millis(500),
+    max_attempts: 4,
+};
 
 struct Host {
     libvirt: Libvirt,
@@ -86,9 +91,9 @@ impl Host {
         }
     }
 
-    async fn ask(&mut self, order: Order) -> Result<Outcome, Fault> {
+    async fn execute(&mut self, command: VirtCommand) -> Result<Outcome, Fault> {
         self.ticket += 1;
-        self.libvirt.ask(Duration::ZERO, self.ticket, order);
+        self.libvirt.submit(Duration::ZERO, self.ticket, command);
         loop {
             match self.libvirt.next().await {
                 Report::Done(ticket, result) if ticket == self.ticket => return result,
@@ -97,25 +102,25 @@ impl Host {
         }
     }
 
-    fn order(&self, words: &[&str]) -> anyhow::Result<Order> {
+    fn parse_command(&self, words: &[&str]) -> anyhow::Result<VirtCommand> {
         Ok(match words {
-            ["keep"] => Order::Keep(self.secret()),
-            ["forget"] => Order::Forget(id(&self.pool)),
-            ["define", name] => Order::Define(Box::new(self.domain(name))),
-            ["start", name] => Order::Start(id(name)),
-            ["cut", name] => Order::Stop(id(name), Stop::Now),
+            ["keep"] => VirtCommand::Keep(self.secret()),
+            ["forget"] => VirtCommand::Forget(id(&self.pool)),
+            ["define", name] => VirtCommand::Define(Box::new(self.domain(name))),
+            ["start", name] => VirtCommand::Start(id(name)),
+            ["cut", name] => VirtCommand::Stop(id(name), Stop::Now),
             ["stop", name, seconds] => {
-                Order::Stop(id(name), Stop::Guest(Duration::from_secs(seconds.parse()?)))
+                VirtCommand::Stop(id(name), Stop::Guest(Duration::from_secs(seconds.parse()?)))
             }
-            ["reset", name] => Order::Reset(id(name)),
-            ["remove", name] => Order::Remove(id(name)),
+            ["reset", name] => VirtCommand::Reset(id(name)),
+            ["remove", name] => VirtCommand::Remove(id(name)),
             ["attach", name, image, target] => {
-                Order::Attach(id(name), Box::new(Device::Disk(self.disk(image, target))))
+                VirtCommand::Attach(id(name), Box::new(Device::Disk(self.disk(image, target))))
             }
-            ["detach", name, target] => Order::Detach(id(name), DeviceName::Disk((*target).to_owned())),
+            ["detach", name, target] => VirtCommand::Detach(id(name), DeviceName::Disk((*target).to_owned())),
             ["plug", name, mac, tap] => {
                 let (mac, tap) = ((*mac).to_owned(), (*tap).to_owned());
-                Order::Attach(
+                VirtCommand::Attach(
                     id(name),
                     Box::new(Device::Interface(Interface {
                         mac,
@@ -126,10 +131,12 @@ impl Host {
                     })),
                 )
             }
-            ["unplug", name, mac] => Order::Detach(id(name), DeviceName::Interface((*mac).to_owned())),
-            ["grow", name, target, bytes] => Order::Grow(id(name), (*target).to_owned(), bytes.parse()?),
-            ["console", name] => Order::Console(id(name)),
-            ["observe"] => Order::Observe,
+            ["unplug", name, mac] => VirtCommand::Detach(id(name), DeviceName::Interface((*mac).to_owned())),
+            ["grow", name, target, bytes] => {
+                VirtCommand::Grow(id(name), (*target).to_owned(), bytes.parse()?)
+            }
+            ["console", name] => VirtCommand::Console(id(name)),
+            ["observe"] => VirtCommand::Observe,
             _ => bail!("no such order: {words:?}"),
         })
     }
@@ -177,15 +184,15 @@ fn main() -> anyhow::Result<()> {
             let stage =
                 Stage { domain, disk, disk_bytes: bytes.parse()?, spare: host.disk(spare, "vdb"), secret };
             // The copies come first: the other walk leaves the disk larger than its spare.
-            let ask = &mut |order| runtime.block_on(host.ask(order));
-            match contract::check_copies(&stage, ask).and_then(|()| contract::check(&stage, ask)) {
+            let execute = &mut |command| runtime.block_on(host.execute(command));
+            match contract::check_copies(&stage, execute).and_then(|()| contract::check(&stage, execute)) {
                 Ok(()) => println!("done"),
                 Err(why) => println!("no: {why}"),
             }
             continue;
         }
-        let order = host.order(&words)?;
-        println!("{}", say(runtime.block_on(host.ask(order))));
+        let command = host.parse_command(&words)?;
+        println!("{}", say(runtime.block_on(host.execute(command))));
     }
     Ok(())
 }

@@ -37,8 +37,8 @@ impl FromStr for Address {
     type Err = BadAddress;
     fn from_str(uri: &str) -> Result<Address, BadAddress> {
         let bad = || BadAddress(uri.to_owned());
-        let (place, query) = uri.split_once('?').unwrap_or((uri, ""));
-        let address = match place {
+        let (base, query) = uri.split_once('?').unwrap_or((uri, ""));
+        let address = match base {
             "qemu:///system" | "qemu+unix:///system" => Address::system(),
             "qemu:///session" | "qemu+unix:///session" => {
                 Address::session(&std::env::var("XDG_RUNTIME_DIR").unwrap_or_default())

@@ -13,21 +13,21 @@ pub use libvirt_core as core;
 
 use libvirt_core::calls::Procedure;
 use libvirt_core::frame::Request;
-use libvirt_core::{Fault, Hypervisor, Manner, Order, Report, Ticket, xdr};
-use shell::{Shell, Wish};
+use libvirt_core::{Fault, Hypervisor, JobTimeouts, Report, Ticket, VirtCommand, xdr};
+use shell::{Shell, ShellMessage};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Orders and calls that the task has not taken yet.
-const WISHES_MAX: usize = 1024;
+const MESSAGES_MAX: usize = 1024;
 /// Reports that nobody has read.
 const REPORTS_MAX: usize = 1024;
 
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct Libvirt {
-    wishes: mpsc::Sender<Wish>,
+    messages: mpsc::Sender<ShellMessage>,
     reports: mpsc::Receiver<Report>,
     /// Answers to orders that the task could not take.
     refused: VecDeque<Report>,
@@ -35,16 +35,16 @@ pub struct Libvirt {
 
 impl Libvirt {
     /// Starts the task on the current tokio runtime. It ends with this value and the last [`Client`].
-    pub fn start(address: Address, manner: Manner) -> Libvirt {
-        let (wishes, asked) = mpsc::channel(WISHES_MAX);
-        let (told, reports) = mpsc::channel(REPORTS_MAX);
-        tokio::spawn(Shell::new(address, manner, asked, told).run());
-        Libvirt { wishes, reports, refused: VecDeque::new() }
+    pub fn start(address: Address, timeouts: JobTimeouts) -> Libvirt {
+        let (messages, receiver) = mpsc::channel(MESSAGES_MAX);
+        let (report_sender, reports) = mpsc::channel(REPORTS_MAX);
+        tokio::spawn(Shell::new(address, timeouts, receiver, report_sender).run());
+        Libvirt { messages, reports, refused: VecDeque::new() }
     }
 
     /// Makes single calls.
     pub fn client(&self) -> Client {
-        Client(self.wishes.clone())
+        Client(self.messages.clone())
     }
 
     /// Waits for the next report.
@@ -63,8 +63,8 @@ impl Libvirt {
 /// The task has a clock of its own, so `now` does not matter here. [`Libvirt::next`] waits for what
 /// [`Hypervisor::poll`] only looks for.
 impl Hypervisor for Libvirt {
-    fn ask(&mut self, _: Duration, ticket: Ticket, order: Order) {
-        if self.wishes.try_send(Wish::Order(ticket, order)).is_err() {
+    fn submit(&mut self, _: Duration, ticket: Ticket, command: VirtCommand) {
+        if self.messages.try_send(ShellMessage::Command(ticket, command)).is_err() {
             self.refused.push_back(Report::Done(ticket, Err(Fault::Late)));
         }
     }
@@ -78,7 +78,7 @@ impl Hypervisor for Libvirt {
 
 /// Makes single calls. Cloning clones the handle.
 #[derive(Clone, Debug)]
-pub struct Client(mpsc::Sender<Wish>);
+pub struct Client(mpsc::Sender<ShellMessage>);
 
 impl Client {
     /// Makes a call, as soon as there is a connection, and waits for its answer.
@@ -86,7 +86,7 @@ impl Client {
         let (answer, answered) = oneshot::channel();
         let request = Request::of(&call);
         drop(call);
-        self.0.send(Wish::Call(request, limit, answer)).await.map_err(|_| Fault::Lost)?;
+        self.0.send(ShellMessage::Call(request, limit, answer)).await.map_err(|_| Fault::Lost)?;
         let answer = answered.await.map_err(|_| Fault::Lost)??;
         Ok(xdr::decode(&answer)?)
     }

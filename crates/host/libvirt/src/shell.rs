@@ -4,7 +4,7 @@
 use crate::address::Address;
 use bytes::Bytes;
 use libvirt_core::frame::Request;
-use libvirt_core::{CallError, CallId, Jobs, Link, Manner, Order, Report, Ticket};
+use libvirt_core::{CallError, CallId, JobTimeouts, Jobs, Link, Report, Ticket, VirtCommand};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::Duration;
@@ -28,13 +28,13 @@ type Answer = oneshot::Sender<Result<Bytes, CallError>>;
 
 /// A wish of one of the handles.
 #[derive(Debug)]
-pub(crate) enum Wish {
-    Order(Ticket, Order),
+pub(crate) enum ShellMessage {
+    Command(Ticket, VirtCommand),
     Call(Request, Duration, Answer),
 }
 
 #[derive(Debug)]
-enum Whose {
+enum CallOwner {
     Job(u64),
     Client(Answer),
 }
@@ -43,7 +43,7 @@ enum Whose {
 struct Connection {
     socket: UnixStream,
     link: Link,
-    calls: BTreeMap<CallId, Whose>,
+    calls: BTreeMap<CallId, CallOwner>,
     /// The frame that is being sent, and how much of it has gone.
     sending: Option<(Zeroizing<Vec<u8>>, usize)>,
 }
@@ -54,13 +54,13 @@ pub(crate) struct Shell {
     address: Address,
     began: Instant,
     jobs: Jobs,
-    wishes: mpsc::Receiver<Wish>,
+    messages: mpsc::Receiver<ShellMessage>,
     reports: mpsc::Sender<Report>,
     unread: VecDeque<Report>,
     connection: Option<Connection>,
     dial_at: Duration,
     /// Why there was no connection, as it was reported.
-    told: String,
+    last_error: String,
     /// Single calls that wait for a connection.
     waiting: VecDeque<(Request, Duration, Answer)>,
 }
@@ -68,20 +68,20 @@ pub(crate) struct Shell {
 impl Shell {
     pub(crate) fn new(
         address: Address,
-        manner: Manner,
-        wishes: mpsc::Receiver<Wish>,
+        timeouts: JobTimeouts,
+        messages: mpsc::Receiver<ShellMessage>,
         reports: mpsc::Sender<Report>,
     ) -> Shell {
         Shell {
-            jobs: Jobs::new(&address.driver, manner),
+            jobs: Jobs::new(&address.driver, timeouts),
             address,
             began: Instant::now(),
-            wishes,
+            messages,
             reports,
             unread: VecDeque::new(),
             connection: None,
             dial_at: Duration::ZERO,
-            told: String::new(),
+            last_error: String::new(),
             waiting: VecDeque::new(),
         }
     }
@@ -100,8 +100,8 @@ impl Shell {
             let wake_at = self.began + self.wake_at();
             let is_full = self.unread.len() >= UNREAD_MAX;
             tokio::select! {
-                wish = self.wishes.recv() => match wish {
-                    Some(wish) => self.take(wish),
+                message = self.messages.recv() => match message {
+                    Some(message) => self.take(message),
                     None => return,
                 },
                 () = hand_out(&self.reports, &mut self.unread), if !self.unread.is_empty() => {}
@@ -131,8 +131,8 @@ impl Shell {
     /// Ends the connection, and all calls on it.
     fn hang_up(&mut self, pause: Duration) {
         self.dial_at = self.now() + pause;
-        for whose in self.connection.take().into_iter().flat_map(|c| c.calls.into_values()) {
-            if let Whose::Client(answer) = whose {
+        for owner in self.connection.take().into_iter().flat_map(|c| c.calls.into_values()) {
+            if let CallOwner::Client(answer) = owner {
                 let _ = answer.send(Err(CallError::Lost));
             }
         }
@@ -141,18 +141,20 @@ impl Shell {
     fn lose(&mut self, why: &str) {
         self.hang_up(DIAL_AGAIN);
         // (A daemon that is away for long is reported once.)
-        if !self.jobs.is_away() || self.told != why {
+        if !self.jobs.is_away() || self.last_error != why {
             tracing::debug!(why, "no connection to libvirt");
             self.jobs.lost(why);
-            why.clone_into(&mut self.told);
+            why.clone_into(&mut self.last_error);
         }
     }
 
-    fn take(&mut self, wish: Wish) {
+    fn take(&mut self, message: ShellMessage) {
         let now = self.now();
-        match wish {
-            Wish::Order(ticket, order) => self.jobs.ask(now, ticket, order),
-            Wish::Call(request, limit, answer) => self.waiting.push_back((request, now + limit, answer)),
+        match message {
+            ShellMessage::Command(ticket, command) => self.jobs.submit(now, ticket, command),
+            ShellMessage::Call(request, limit, answer) => {
+                self.waiting.push_back((request, now + limit, answer))
+            }
         }
     }
 
@@ -178,7 +180,7 @@ impl Shell {
                 _ if until <= now => drop(answer.send(Err(CallError::Late))),
                 Some(c) if is_open => {
                     let id = c.link.call(request, until);
-                    c.calls.insert(id, Whose::Client(answer));
+                    c.calls.insert(id, CallOwner::Client(answer));
                 }
                 _ => self.waiting.push_back((request, until, answer)),
             }
@@ -195,14 +197,14 @@ impl Shell {
         loop {
             while let Some((job, request, until)) = self.jobs.poll_call() {
                 let id = c.link.call(request, until);
-                c.calls.insert(id, Whose::Job(job));
+                c.calls.insert(id, CallOwner::Job(job));
             }
             if let Some(event) = c.link.poll_event() {
                 self.jobs.event(now, event);
             } else if let Some((id, answer)) = c.link.poll_done() {
                 match c.calls.remove(&id) {
-                    Some(Whose::Job(job)) => self.jobs.answer(now, job, answer),
-                    Some(Whose::Client(client)) => drop(client.send(answer)),
+                    Some(CallOwner::Job(job)) => self.jobs.answer(now, job, answer),
+                    Some(CallOwner::Client(client)) => drop(client.send(answer)),
                     None => {}
                 }
             } else {

@@ -16,10 +16,12 @@ fn is_code(text: &str) -> bool {
 
 /// The alerts of an OSD's store that are taken: the first ones with real codes, each with a text of one short
 /// line.
-pub fn alerts(said: BTreeMap<OsdId, BTreeMap<String, String>>) -> BTreeMap<OsdId, BTreeMap<String, String>> {
+pub fn alerts(
+    reported: BTreeMap<OsdId, BTreeMap<String, String>>,
+) -> BTreeMap<OsdId, BTreeMap<String, String>> {
     let mut left = ALERTS_MAX;
     let mut out = BTreeMap::new();
-    for (osd, list) in said {
+    for (osd, list) in reported {
         let short = |(code, mut text): (String, String)| {
             cut(&mut text, TEXT_MAX);
             (code, text.replace(char::is_control, " "))

@@ -1,7 +1,7 @@
 //! Counters that daemons report to the manager, as last reported.
 //!
 //! A daemon declares a counter once. Then it sends the values of all declared ones in the order of their
-//! paths. Daemons of one kind declare much the same, so declarations are kept once, in [`Known`]. Of each
+//! paths. Daemons of one kind declare much the same, so declarations are kept once, in [`Declarations`]. Of each
 //! daemon only its numbers are kept.
 
 use denc::{Decoder, DencError};
@@ -43,9 +43,9 @@ pub struct Kind {
 
 /// Declarations of all daemons.
 #[derive(Clone, Debug, Default)]
-pub struct Known(BTreeMap<String, Rc<Kind>>);
+pub struct Declarations(BTreeMap<String, Rc<Kind>>);
 
-impl Known {
+impl Declarations {
     fn kind(&mut self, t: &PerfCounterType) -> Rc<Kind> {
         if let Some(k) = self.0.get(&t.path).filter(|k| k.bits == t.kind) {
             return k.clone();
@@ -82,25 +82,25 @@ pub struct Counters {
 }
 
 impl Counters {
-    fn place(&self, path: &str) -> Result<usize, usize> {
+    fn position(&self, path: &str) -> Result<usize, usize> {
         self.kinds.binary_search_by(|k| k.path.as_str().cmp(path))
     }
 
     /// Takes over a report.
-    pub fn take(&mut self, known: &mut Known, m: &MMgrReport, now: Utime) -> Result<(), DencError> {
+    pub fn take(&mut self, known: &mut Declarations, m: &MMgrReport, now: Utime) -> Result<(), DencError> {
         let same = m.declare_types.is_empty() && m.undeclare_types.is_empty();
         for t in &m.declare_types {
             if self.kinds.len() >= DECLARED_MAX || t.path.len() > PATH_MAX {
                 return Err(DencError::Invalid { what: "declared counters", value: self.kinds.len() as u64 });
             }
             let kind = known.kind(t);
-            match self.place(&t.path) {
+            match self.position(&t.path) {
                 Ok(at) => self.kinds[at] = kind,
                 Err(at) => self.kinds.insert(at, kind),
             }
         }
         for path in &m.undeclare_types {
-            if let Ok(at) = self.place(path) {
+            if let Ok(at) = self.position(path) {
                 self.kinds.remove(at);
             }
         }
@@ -136,11 +136,11 @@ impl Counters {
     }
     /// A counter as last reported.
     pub fn reading(&self, path: &str) -> Option<Reading> {
-        self.values.get(self.place(path).ok()?).copied()
+        self.values.get(self.position(path).ok()?).copied()
     }
     /// How much a counter grew between the last two reports; what was set back says nothing.
     pub fn growth(&self, path: &str) -> Option<Reading> {
-        let at = self.place(path).ok()?;
+        let at = self.position(path).ok()?;
         let (new, old) = (self.values.get(at)?, self.before.get(at)?);
         Some(Reading { value: new.value.checked_sub(old.value)?, count: new.count.checked_sub(old.count)? })
     }
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn values_come_in_the_order_of_paths() {
-        let (mut c, mut known) = (Counters::default(), Known::default());
+        let (mut c, mut known) = (Counters::default(), Declarations::default());
         let declare = [("b.x", 10), ("a.avg", LONG_RUN_AVG | TIME), ("c.n", 2)];
         c.take(&mut known, &report(&declare, &[7, 1, 1, 8, 9]), Utime::from_secs(100)).unwrap();
         assert_eq!((c.value("a.avg"), c.value("b.x"), c.value("c.n")), (7, 8, 9));
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn what_many_declare_is_kept_once() {
-        let mut known = Known::default();
+        let mut known = Declarations::default();
         let mut all = vec![Counters::default(); 3];
         for c in &mut all {
             c.take(&mut known, &report(&[("a", 2)], &[1]), Utime::ZERO).unwrap();
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_report_that_is_too_short_or_declares_too_much_is_an_error() {
-        let (mut c, mut known) = (Counters::default(), Known::default());
+        let (mut c, mut known) = (Counters::default(), Declarations::default());
         assert!(c.take(&mut known, &report(&[("a", 2), ("b", 2)], &[1]), Utime::ZERO).is_err());
         let names: Vec<String> = (0..5000).map(|n| n.to_string()).collect();
         let many: Vec<(&str, u8)> = names.iter().map(|n| (n.as_str(), 2)).collect();

@@ -1,5 +1,5 @@
 //! The manager's role as a pure machine: [`Manager`] takes the reports of daemons, and commands, and gives
-//! answers and [`Orders`].
+//! answers and [`ManagerEffects`].
 //!
 //! Ring 2 (cores): no sockets, files or clocks. The monitor that leads runs it; it could as well be a process
 //! of its own.
@@ -7,7 +7,7 @@
 //! - It changes nothing but its own memory. Changes of the monitors' state are *wishes*: commands for the
 //!   monitors.
 //! - Nothing here is replicated. After a restart the daemons report again within seconds.
-//! - Work with images and volumes takes a client. Workers have one: they get [`Orders::jobs`].
+//! - Work with images and volumes takes a client. Workers have one: they get [`ManagerEffects::jobs`].
 //!
 //! Not here: who has the role, which commands a client may give, and checks that follow from the maps alone.
 //! Those are the monitor's.
@@ -15,17 +15,17 @@
 #![recursion_limit = "512"]
 
 mod alerts;
-mod asked;
 pub mod autoscaler;
 mod cluster;
 mod commands;
 pub mod counters;
+mod deferred;
+mod effects;
 pub mod fuzz;
 mod health;
 pub mod hierarchy;
 mod manager;
 mod metrics;
-mod orders;
 pub mod pgmap;
 pub mod progress;
 pub mod rbd;
@@ -42,9 +42,9 @@ mod testing;
 pub mod upmaps;
 pub mod volumes;
 
-pub use asked::{Asked, MayUse};
 pub use cluster::{Cluster, Sender, Texts};
 pub use commands::{Run, command, commands};
+pub use deferred::{DeferredCommand, MayUse};
+pub use effects::ManagerEffects;
 pub use manager::Manager;
-pub use orders::Orders;
 pub use reports::DaemonConfig;

@@ -5,7 +5,7 @@
 use crate::autoscaler::{self, Autoscaler};
 use crate::commands::balancer::{self, Balancer};
 use crate::commands::progress;
-use crate::counters::Known;
+use crate::counters::Declarations;
 use crate::pgmap::PgMap;
 use crate::progress::Progress;
 use crate::rbd::Support;
@@ -14,7 +14,7 @@ use crate::resize::{self, ResizeEvents};
 use crate::services::Services;
 use crate::slowdisks::SlowDisks;
 use crate::volumes::Volumes;
-use crate::{Cluster, Orders};
+use crate::{Cluster, ManagerEffects};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::osdmap::OsdMap;
@@ -34,7 +34,7 @@ pub struct Manager {
     /// Sessions that introduced themselves.
     pub(crate) daemons: BTreeMap<u64, Daemon>,
     /// Counters that daemons have declared.
-    pub(crate) known: Known,
+    pub(crate) known: Declarations,
     pub(crate) services: Services,
     pub(crate) slow_disks: SlowDisks,
     pub(crate) balancer: Balancer,
@@ -96,7 +96,7 @@ impl Manager {
     }
 
     /// Every second or so. With `may_change` the monitors can take wishes now.
-    pub fn tick(&mut self, c: &Cluster<'_>, may_change: bool, out: &mut Orders) {
+    pub fn tick(&mut self, c: &Cluster<'_>, may_change: bool, out: &mut ManagerEffects) {
         self.scrubs_since = c.can_scrub.then(|| self.scrubs_since.unwrap_or(c.now).min(c.now));
         if c.now.since(self.sampled) >= SAMPLE_EVERY {
             self.sampled = c.now;

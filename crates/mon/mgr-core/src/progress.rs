@@ -32,7 +32,7 @@ enum Kind {
     /// All PGs until they are clean, with the number of those that were clean at the start.
     Global { clean_at_start: usize },
     /// Work that somebody tells of, with what it is about.
-    Told { refs: Value },
+    Remote { refs: Value },
 }
 
 /// An event under way.
@@ -119,7 +119,7 @@ impl Progress {
     }
     /// True while PGs move or recover.
     pub fn is_busy(&self) -> bool {
-        self.events.iter().any(|e| !matches!(e.kind, Kind::Told { .. }))
+        self.events.iter().any(|e| !matches!(e.kind, Kind::Remote { .. }))
     }
     /// Forgets all.
     pub fn clear(&mut self) {
@@ -181,7 +181,7 @@ impl Progress {
     }
 
     /// The event `id` has come so far. It begins with this, if there is none.
-    pub fn told(&mut self, id: &str, message: &str, refs: Value, part: f64, now: Utime) {
+    pub fn update_remote(&mut self, id: &str, message: &str, refs: Value, part: f64, now: Utime) {
         if let Some(e) = self.events.iter_mut().find(|e| e.id == id) {
             return e.progress = e.progress.max(part);
         }
@@ -192,7 +192,7 @@ impl Progress {
                 started: now,
                 epoch: Epoch::default(),
                 progress: part,
-                kind: Kind::Told { refs },
+                kind: Kind::Remote { refs },
             });
         }
     }
@@ -206,7 +206,7 @@ impl Progress {
 
     /// Looks at the PGs again: how far all is, what is complete. While an event goes on and PGs are not
     /// clean, there is one for all.
-    pub fn look(&mut self, pgs: &PgMap, epoch: Epoch, now: Utime, mut ids: impl FnMut() -> String) {
+    pub fn refresh(&mut self, pgs: &PgMap, epoch: Epoch, now: Utime, mut ids: impl FnMut() -> String) {
         if !self.is_busy() {
             return;
         }
@@ -252,12 +252,12 @@ impl Progress {
                         e.progress = 1.0;
                     }
                 }
-                Kind::Told { .. } => {}
+                Kind::Remote { .. } => {}
             }
         }
         let (over, on): (Vec<Event>, Vec<Event>) = std::mem::take(&mut self.events)
             .into_iter()
-            .partition(|e| e.progress >= 1.0 && !matches!(e.kind, Kind::Told { .. }));
+            .partition(|e| e.progress >= 1.0 && !matches!(e.kind, Kind::Remote { .. }));
         self.events = on;
         over.into_iter().for_each(|e| self.complete(e, None, now));
         if !global && is_clean < pgs.pgs.len() && self.is_busy() {
@@ -293,9 +293,9 @@ impl Progress {
             out.push('\n');
         }
         for c in &self.completed {
-            let word = if c.failed.is_some() { "Failed" } else { "Complete" };
+            let label = if c.failed.is_some() { "Failed" } else { "Complete" };
             let age = short_age(now.as_secs_f64() - c.started);
-            out.push_str(&format!("[{word}]: {} ({age})\n    {} \n", c.message, bar(1.0)));
+            out.push_str(&format!("[{label}]: {} ({age})\n    {} \n", c.message, bar(1.0)));
         }
         Some(out)
     }
@@ -343,7 +343,7 @@ impl Event {
         match &self.kind {
             Kind::Osd { osd, .. } => json!([["osd", osd.0]]),
             Kind::Global { .. } => json!([["global", ""]]),
-            Kind::Told { refs } => refs.clone(),
+            Kind::Remote { refs } => refs.clone(),
         }
     }
     fn age(&self, now: Utime) -> String {

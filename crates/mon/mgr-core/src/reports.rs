@@ -6,13 +6,13 @@
 use crate::alerts::alerts;
 use crate::counters::{Counters, PRIORITY};
 use crate::services::Registrant;
-use crate::{Cluster, Manager, Orders, Sender, Texts};
+use crate::{Cluster, Manager, ManagerEffects, Sender, Texts};
 use bytes::Bytes;
 use denc::{Decoder, DencError, Features};
 use messages::loads::Metrics;
 use messages::{MMgrClose, MMgrConfigure, MMgrOpen, MMgrReport, MPgStats, MPgStatsAck, Message, kinds};
 use std::collections::BTreeMap;
-use types::bounds::says_too_much;
+use types::bounds::exceeds_metadata_limits;
 use types::osdstat::OsdStat;
 use types::pgstat::pg_state;
 use types::servicemap::DaemonHealthMetric;
@@ -73,7 +73,7 @@ pub(crate) struct Daemon {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SlowOps {
     /// It tells of slow requests at all.
-    pub told: bool,
+    pub is_reported: bool,
     pub number: u64,
     /// Seconds that the oldest has been waiting.
     pub oldest_secs: u64,
@@ -85,7 +85,7 @@ impl SlowOps {
         self.number = 0;
         for m in metrics.iter().filter(|m| m.kind == SLOW_OPS) {
             // Two halves: the number (the lower one), and the age of the oldest.
-            *self = SlowOps { told: true, number: m.value & 0xffff_ffff, oldest_secs: m.value >> 32 };
+            *self = SlowOps { is_reported: true, number: m.value & 0xffff_ffff, oldest_secs: m.value >> 32 };
         }
     }
 }
@@ -104,7 +104,7 @@ impl Manager {
         c: &Cluster<'_>,
         from: &Sender<'_>,
         msg: &Message,
-        out: &mut Orders,
+        out: &mut ManagerEffects,
     ) -> Result<Option<Message>, DencError> {
         let refused = match msg.header.kind {
             kinds::MGR_OPEN => match self.open(c, from, msg.decode()?) {
@@ -139,10 +139,10 @@ impl Manager {
 
     /// A daemon introduces itself, and is told what to report. Fails with the reason why it is refused.
     fn open(&mut self, c: &Cluster<'_>, from: &Sender<'_>, m: MMgrOpen) -> Result<MMgrConfigure, String> {
-        let said = m.service_daemon.filter(|_| !m.service_name.is_empty());
-        let service = said.is_some().then_some((m.service_name, m.daemon_name));
+        let is_service = m.service_daemon.filter(|_| !m.service_name.is_empty());
+        let service = is_service.is_some().then_some((m.service_name, m.daemon_name));
         self.leave_service(c, from.session, service.as_ref());
-        if let (Some(name), Some((metadata, status))) = (&service, said) {
+        if let (Some(name), Some((metadata, status))) = (&service, is_service) {
             let live = self.daemons.keys().copied().collect();
             let who =
                 Registrant { session: from.session, entity: from.entity, gid: from.gid, addr: from.addr };
@@ -197,7 +197,7 @@ impl Manager {
         {
             return Err(format!("the counters of {} cannot be read: {e}", d.name));
         }
-        let status = m.daemon_status.filter(|s| !says_too_much(s));
+        let status = m.daemon_status.filter(|s| !exceeds_metadata_limits(s));
         if let Some(name) = &d.service
             && !self.services.report(name, from.session, status, c.now)
         {
@@ -227,7 +227,7 @@ impl Manager {
         c: &Cluster<'_>,
         from: &Sender<'_>,
         m: MPgStats,
-        out: &mut Orders,
+        out: &mut ManagerEffects,
     ) -> Option<MPgStatsAck> {
         let osd = from.osd()?;
         if m.fsid != c.fsid || !c.osdmap.is_up(osd) {

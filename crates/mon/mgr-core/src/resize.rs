@@ -10,7 +10,7 @@
 
 use crate::commands::progress;
 use crate::pgmap::PgMap;
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use serde_json::json;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ impl MoveBudget {
 impl Manager {
     /// Wishes for the next step of each pool that is not at its targets. To be called when a map or a
     /// report has come, and no change of the map is under way.
-    pub fn resize_pools(&self, c: &Cluster<'_>, out: &mut Orders) {
+    pub fn resize_pools(&self, c: &Cluster<'_>, out: &mut ManagerEffects) {
         let pgs = &self.pgmap;
         let mut budget = None;
         let settled = LazyCell::new(|| is_settled(pgs));
@@ -106,13 +106,13 @@ fn split(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool) -> Option<u32>
     let is_active =
         |pg: &PgId| pgs.current(*pg).is_some_and(|s| s.state & (pg_state::ACTIVE | pg_state::PEERED) != 0);
     // A split writes each PG's log anew, and an OSD cannot refuse it.
-    let has_room = pool.flags & (flag::FULL | flag::BACKFILLFULL) == 0 || pool.has_flag(flag::FULL_QUOTA);
-    let may = has_room && lag <= max / 2 && pgs.pool_pgs(id).all(|(pg, _)| is_active(pg));
+    let has_space = pool.flags & (flag::FULL | flag::BACKFILLFULL) == 0 || pool.has_flag(flag::FULL_QUOTA);
+    let may = has_space && lag <= max / 2 && pgs.pool_pgs(id).all(|(pg, _)| is_active(pg));
     may.then(|| pool.pg_num + missing.min(max - lag))
 }
 
 /// The `pg_num` to merge to now. Wishes away the upmaps that keep the two PGs apart.
-fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut Orders) -> Option<u32> {
+fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut ManagerEffects) -> Option<u32> {
     if pool.pg_num <= pool.pg_num_target.max(pool.pgp_num) {
         return None;
     }
@@ -121,20 +121,20 @@ fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut Orders)
     const CLEAN: u64 = pg_state::ACTIVE | pg_state::CLEAN;
     let [source, target] = pair.map(|pg| pgs.current(pg).filter(|s| s.state & CLEAN == CLEAN));
     let (source, target) = (source?, target?);
-    let wishes = out.wishes.len();
+    let mon_commands = out.mon_commands.len();
     for pg in pair {
         if map.pg_upmap.contains_key(&pg) {
-            out.wishes.push(json!({"prefix": "osd rm-pg-upmap", "pgid": pg.to_string()}));
+            out.mon_commands.push(json!({"prefix": "osd rm-pg-upmap", "pgid": pg.to_string()}));
         }
         if map.pg_upmap_items.contains_key(&pg) {
-            out.wishes.push(json!({"prefix": "osd rm-pg-upmap-items", "pgid": pg.to_string()}));
+            out.mon_commands.push(json!({"prefix": "osd rm-pg-upmap-items", "pgid": pg.to_string()}));
         }
     }
     // The map counts too: an OSD may have failed since the reports.
     let is_there = |pg: &PgId| {
         map.pg_to_up_acting_osds(*pg).is_some_and(|p| p.acting == source.acting && p.up == p.acting)
     };
-    (out.wishes.len() == wishes && source.acting == target.acting && pair.iter().all(is_there))
+    (out.mon_commands.len() == mon_commands && source.acting == target.acting && pair.iter().all(is_there))
         .then_some(last)
 }
 
@@ -246,6 +246,6 @@ pub(crate) fn show_progress(mgr: &mut Manager, c: &Cluster<'_>) {
         let by_autoscaler = autoscaler.has_chosen(*id, pool.pg_num_target);
         let event = events.entry(*id).or_insert_with(|| ResizeEvent::new(c, *id, pool, by_autoscaler));
         let done = 1.0 - f64::from(steps_left(pool)) / f64::from(event.steps_at_start);
-        progress::told(all, c, &event.id, &event.message, json!([["pool", id.0]]), done.max(0.0));
+        progress::update_event(all, c, &event.id, &event.message, json!([["pool", id.0]]), done.max(0.0));
     }
 }

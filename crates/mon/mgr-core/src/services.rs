@@ -10,7 +10,7 @@ use command::print::bare;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::bounds::{bytes_of, says_too_much};
+use types::bounds::{bytes_of, exceeds_metadata_limits};
 use types::servicemap::{Service, ServiceDaemon, ServiceMap};
 use types::{EntityAddr, Epoch, Utime};
 
@@ -27,7 +27,7 @@ pub(crate) type Name = (String, String);
 
 /// Facts on a service daemon that are not in the map.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Heard {
+pub(crate) struct DaemonStatus {
     /// Its session, and the entity that was proven there.
     session: u64,
     entity: String,
@@ -51,7 +51,7 @@ pub(crate) struct Registrant<'a> {
 pub(crate) struct Services {
     /// The service map. Its epochs count from the start of this manager.
     pub map: ServiceMap,
-    heard: BTreeMap<Name, Heard>,
+    heard: BTreeMap<Name, DaemonStatus>,
 }
 
 /// True for a kind of Ceph's own daemons.
@@ -88,13 +88,13 @@ impl Services {
         let old = self.heard.get(name);
         // Nobody takes the name of a daemon that somebody else runs.
         let taken = old.is_some_and(|h| h.entity != who.entity && live.contains(&h.session));
-        let room = old.is_some() || self.heard.len() < DAEMONS_MAX;
+        let has_capacity = old.is_some() || self.heard.len() < DAEMONS_MAX;
         let ok = is_name(service) && is_name(daemon) && !is_own(service);
-        let small = !says_too_much(&metadata) && !says_too_much(&status);
+        let small = !exceeds_metadata_limits(&metadata) && !exceeds_metadata_limits(&status);
         if !ok
             || taken
             || !small
-            || !room
+            || !has_capacity
             || self.bytes() + bytes_of(&metadata) + bytes_of(&status) > BYTES_MAX
         {
             return false;
@@ -114,7 +114,7 @@ impl Services {
             self.changed(now);
         }
         let (session, entity) = (who.session, who.entity.to_owned());
-        let heard = Heard { session, entity, status, status_stamp: now, last_beacon: now };
+        let heard = DaemonStatus { session, entity, status, status_stamp: now, last_beacon: now };
         self.heard.insert(name.clone(), heard);
         true
     }
@@ -150,13 +150,13 @@ impl Services {
 
     /// Daemons that have been silent for longer than `grace` are gone.
     pub(crate) fn tick(&mut self, grace: Duration, now: Utime) {
-        let silent = |(n, h): (&Name, &Heard)| (now.since(h.last_beacon) > grace).then(|| n.clone());
+        let silent = |(n, h): (&Name, &DaemonStatus)| (now.since(h.last_beacon) > grace).then(|| n.clone());
         let gone: Vec<Name> = self.heard.iter().filter_map(silent).collect();
         gone.iter().for_each(|n| self.forget(n, now));
     }
 
     /// Each daemon with its status.
-    pub(crate) fn heard(&self) -> impl Iterator<Item = (&Name, &Heard)> {
+    pub(crate) fn heard(&self) -> impl Iterator<Item = (&Name, &DaemonStatus)> {
         self.heard.iter()
     }
 }
@@ -173,10 +173,10 @@ pub fn summary(s: &Service) -> String {
     let kind = all().filter_map(|m| m.get("daemon_type")).next_back().map_or("daemon", String::as_str);
     let groups: Vec<String> = [("host", "hostname"), ("zone", "zone_id")]
         .into_iter()
-        .filter_map(|(word, key)| {
+        .filter_map(|(label, key)| {
             let different: BTreeSet<&String> = all().filter_map(|m| m.get(key)).collect();
             // (Of one, too, stock says "hosts".)
-            (!different.is_empty()).then(|| format!("{} {word}s", different.len()))
+            (!different.is_empty()).then(|| format!("{} {label}s", different.len()))
         })
         .collect();
     let n = s.daemons.len();

@@ -5,7 +5,7 @@
 use crate::pgmap::PgMap;
 use crate::shards;
 use command::print::{Align, TextTable, byte_u, percentify, si_u};
-use command::{Answer, Ask, render};
+use command::{Answer, CommandRequest, render};
 use crush::to_f32;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +24,8 @@ fn raw_factor(m: &OsdMap, pool: PoolId) -> f64 {
 fn rule_avail(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> u64 {
     let Some(p) = m.pool(pool) else { return 0 };
     let Some(number) = m.pool_rule(p) else { return 0 };
-    if let Some(told) = pgmap.digest_rule_avail(number) {
-        return told;
+    if let Some(reported) = pgmap.digest_rule_avail(number) {
+        return reported;
     }
     let Some(rule) = m.crush.rule(number) else { return 0 };
     let mut weights: BTreeMap<i32, f64> = BTreeMap::new();
@@ -176,7 +176,7 @@ fn rows<'a>(pgmap: &PgMap, m: &'a OsdMap) -> Vec<Row<'a>> {
 }
 
 /// The command `df`.
-pub fn df(pgmap: &PgMap, m: &OsdMap, a: &Ask) -> Answer {
+pub fn df(pgmap: &PgMap, m: &OsdMap, a: &CommandRequest) -> Answer {
     let detail = a.text("detail") == "detail";
     let (total, classes, rows) = (pgmap.osd_sum(), by_class(pgmap, m), rows(pgmap, m));
     let mut stats = space_json(&total);

@@ -2,8 +2,8 @@
 //! manager that hears of them.
 
 use crate::rbd::{Done, JobId};
-use crate::{Asked, Cluster, Manager, Orders, Run, Sender, Texts, command};
-use ::command::{Answer, Ask};
+use crate::{Cluster, DeferredCommand, Manager, ManagerEffects, Run, Sender, Texts, command};
+use ::command::{Answer, CommandRequest};
 use bytes::Bytes;
 use crush::CrushMap;
 use denc::Features;
@@ -74,12 +74,12 @@ pub(crate) struct World {
     monmap: MonMap,
     mgrmap: MgrMap,
     quorum: Vec<String>,
-    random: Dice,
+    random: RandomFill,
     reports: u64,
 }
 
 /// Fills a buffer.
-type Dice = Box<dyn Fn(&mut [u8])>;
+type RandomFill = Box<dyn Fn(&mut [u8])>;
 
 fn nobody(_: &str) -> Option<Texts> {
     None
@@ -142,12 +142,15 @@ impl World {
     }
 
     /// Lets the manager do something, and carries out its wishes for options and keys.
-    fn with<T>(&mut self, f: impl FnOnce(&mut Manager, &Cluster<'_>, &mut Orders) -> T) -> (T, Orders) {
+    fn with<T>(
+        &mut self,
+        f: impl FnOnce(&mut Manager, &Cluster<'_>, &mut ManagerEffects) -> T,
+    ) -> (T, ManagerEffects) {
         let mut mgr = std::mem::take(&mut self.mgr);
-        let mut out = Orders::default();
+        let mut out = ManagerEffects::default();
         let answer = f(&mut mgr, &self.cluster(), &mut out);
         self.mgr = mgr;
-        for w in &out.wishes {
+        for w in &out.mon_commands {
             let text = |k: &str| w[k].as_str().unwrap_or_default().to_owned();
             match text("prefix").as_str() {
                 "config rm" => drop(self.options.remove(&text("name"))),
@@ -165,27 +168,30 @@ impl World {
     }
 
     /// Runs a command.
-    pub fn run(&mut self, json: &str) -> (Answer, Orders) {
+    pub fn run(&mut self, json: &str) -> (Answer, ManagerEffects) {
         self.run_with(json, Bytes::new())
     }
-    pub fn run_with(&mut self, json: &str, input: Bytes) -> (Answer, Orders) {
-        let ask = Ask { input, ..Ask::parse(&[json.to_owned()]).expect("a command") };
-        let run = command(&ask.prefix).expect("a handler");
+    pub fn run_with(&mut self, json: &str, input: Bytes) -> (Answer, ManagerEffects) {
+        let request =
+            CommandRequest { input, ..CommandRequest::parse(&[json.to_owned()]).expect("a command") };
+        let run = command(&request.prefix).expect("a handler");
         self.with(|mgr, c, out| match run {
-            Run::Read(f) => f(mgr, c, &ask),
-            Run::Change(f) => f(mgr, c, out, &ask),
-            Run::Later(_) => panic!("{} is answered later", ask.prefix),
+            Run::Read(f) => f(mgr, c, &request),
+            Run::Change(f) => f(mgr, c, out, &request),
+            Run::Later(_) => panic!("{} is answered later", request.prefix),
         })
     }
     /// Runs a command whose answer comes by the orders, for somebody who may use only this pool (or all).
-    pub fn ask(&mut self, token: u64, pool: Option<&'static str>, json: &str) -> Orders {
-        let ask = Ask::parse(&[json.to_owned()]).expect("a command");
-        let Some(Run::Later(f)) = command(&ask.prefix) else { panic!("{} is answered at once", ask.prefix) };
-        let may_use = move |asked: &str, _: &str| pool.is_none_or(|pool| pool == asked);
-        self.with(|mgr, c, out| f(mgr, c, out, Asked::new(ask, token, Rc::new(may_use)))).1
+    pub fn submit(&mut self, token: u64, pool: Option<&'static str>, json: &str) -> ManagerEffects {
+        let request = CommandRequest::parse(&[json.to_owned()]).expect("a command");
+        let Some(Run::Later(f)) = command(&request.prefix) else {
+            panic!("{} is answered at once", request.prefix)
+        };
+        let may_use = move |requested: &str, _: &str| pool.is_none_or(|pool| pool == requested);
+        self.with(|mgr, c, out| f(mgr, c, out, DeferredCommand::new(request, token, Rc::new(may_use)))).1
     }
     /// A job has ended.
-    pub fn worked(&mut self, id: JobId, result: Result<Done, Errno>) -> Orders {
+    pub fn worked(&mut self, id: JobId, result: Result<Done, Errno>) -> ManagerEffects {
         self.with(|mgr, c, out| mgr.worked(c, id, result, out)).1
     }
     pub fn advanced(&mut self, id: JobId, part: f64) {
@@ -200,7 +206,7 @@ impl World {
         serde_json::from_str(&self.text(json)).expect("JSON")
     }
 
-    pub fn tick(&mut self, secs: u64) -> Orders {
+    pub fn tick(&mut self, secs: u64) -> ManagerEffects {
         self.now = self.now + Duration::from_secs(secs);
         self.with(|mgr, c, out| mgr.tick(c, true, out)).1
     }
@@ -224,7 +230,12 @@ impl World {
     }
 
     /// An entity sends a message on a session of that number.
-    pub fn send<P: Payload>(&mut self, session: u64, entity: &str, payload: &P) -> (Option<Message>, Orders) {
+    pub fn send<P: Payload>(
+        &mut self,
+        session: u64,
+        entity: &str,
+        payload: &P,
+    ) -> (Option<Message>, ManagerEffects) {
         let kind = entity.split_once('.').and_then(|(k, _)| EntityType::parse(k)).unwrap_or_default();
         let from = Sender {
             session,

@@ -6,9 +6,9 @@
 use crate::commands::fs_status::short;
 use crate::commands::progress;
 use crate::space::pool_space;
-use crate::{Asked, Cluster, Manager, Orders, Run, rbd};
+use crate::{Cluster, DeferredCommand, Manager, ManagerEffects, Run, rbd};
 use command::print::python_indented;
-use command::{Answer, Ask, Output, fail, need};
+use command::{Answer, CommandRequest, Output, fail, need};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const RESUME_AFTER: Duration = Duration::from_secs(5);
 
 macro_rules! table {
     ($($prefix:literal),* $(,)?) => {
-        &[("fs volume ls", Run::Read(list)), $((concat!("fs ", $prefix), Run::Later(ask))),*]
+        &[("fs volume ls", Run::Read(list)), $((concat!("fs ", $prefix), Run::Later(submit))),*]
     };
 }
 
@@ -80,7 +80,7 @@ pub struct Command {
 
 /// An order to the worker for volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Order {
+pub struct VolumeRequest {
     /// The volume's name.
     pub volume: String,
     /// Its file system's id, unless the command makes or removes that.
@@ -91,7 +91,7 @@ pub struct Order {
     pub command: Option<Command>,
 }
 
-impl Order {
+impl VolumeRequest {
     /// The report that it cannot be carried out.
     pub fn refuse(&self, errno: Errno, why: &str) -> Report {
         self.command
@@ -126,14 +126,14 @@ pub enum Report {
 #[derive(Default)]
 pub(crate) struct Volumes {
     /// The commands that the worker has, by their tokens.
-    waiting: BTreeMap<u64, Ask>,
+    waiting: BTreeMap<u64, CommandRequest>,
     /// The file systems whose clones and purges go on, with the options that they were given.
     resumed: BTreeMap<i32, Settings>,
     failed_at: Utime,
 }
 
 impl Volumes {
-    pub(crate) fn tick(&mut self, c: &Cluster<'_>, out: &mut Orders) {
+    pub(crate) fn tick(&mut self, c: &Cluster<'_>, out: &mut ManagerEffects) {
         if self.failed_at <= c.now && c.now.since(self.failed_at) < RESUME_AFTER {
             return;
         }
@@ -142,20 +142,20 @@ impl Volumes {
         for (fscid, fs) in &c.fsmap.filesystems {
             let is_active = fs.mds_map.info_of_rank(0).is_some_and(|info| info.state == state::ACTIVE);
             if is_active && self.resumed.insert(*fscid, settings) != Some(settings) {
-                let order = Order {
+                let request = VolumeRequest {
                     volume: fs.mds_map.fs_name.clone(),
                     fscid: Some(*fscid),
                     settings,
                     command: None,
                 };
-                out.jobs.push(rbd::Order::Volumes(Box::new(order)));
+                out.jobs.push(rbd::WorkerRequest::Volumes(Box::new(request)));
             }
         }
     }
 }
 
 /// The file systems that the sender may know of.
-fn visible<'a>(c: &Cluster<'a>, a: &'a Ask) -> impl Iterator<Item = &'a Filesystem> {
+fn visible<'a>(c: &Cluster<'a>, a: &'a CommandRequest) -> impl Iterator<Item = &'a Filesystem> {
     let may_see = |name| a.file_systems.as_ref().is_none_or(|names| names.contains(name));
     c.fsmap.filesystems.values().filter(move |fs| may_see(&fs.mds_map.fs_name))
 }
@@ -164,12 +164,12 @@ fn indented(value: &Value) -> Answer {
     command::text(python_indented(value) + "\n")
 }
 
-fn list(_: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
+fn list(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
     indented(&visible(c, a).map(|fs| json!({"name": fs.mds_map.fs_name})).collect())
 }
 
 /// The volume that a command is about, with its id if the worker has to mount it.
-fn volume_of(c: &Cluster<'_>, a: &Ask) -> Result<(String, Option<i32>), (Errno, String)> {
+fn volume_of(c: &Cluster<'_>, a: &CommandRequest) -> Result<(String, Option<i32>), (Errno, String)> {
     if a.prefix == "fs volume create" {
         return Ok((need(a, "name")?, None));
     }
@@ -200,10 +200,10 @@ fn volume_of(c: &Cluster<'_>, a: &Ask) -> Result<(String, Option<i32>), (Errno, 
     Ok((name, None))
 }
 
-fn ask(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, asked: Asked) {
-    let Asked { ask, token, .. } = asked;
-    let answer = match volume_of(c, &ask) {
-        Err((Errno::ENOENT, _)) if ask.flag("force") => Ok(Output::default()),
+fn submit(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, deferred: DeferredCommand) {
+    let DeferredCommand { request, token, .. } = deferred;
+    let answer = match volume_of(c, &request) {
+        Err((Errno::ENOENT, _)) if request.flag("force") => Ok(Output::default()),
         Err(refusal) => Err(refusal),
         Ok(_) if mgr.volumes.waiting.len() >= WAITING_MAX => {
             fail(Errno::EAGAIN, format!("{WAITING_MAX} commands about volumes are under way, try again"))
@@ -214,20 +214,20 @@ fn ask(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, asked: Asked) {
                 addrs.filter_map(|mon| mon.public_addrs.legacy_or_front().sock).map(|a| a.to_string());
             let command = Command {
                 token,
-                prefix: ask.prefix.clone(),
-                arguments: ask.map.clone(),
+                prefix: request.prefix.clone(),
+                arguments: request.map.clone(),
                 mon_addrs: mon_addrs.collect(),
             };
-            let order = Order { volume, fscid, settings: Settings::of(c), command: Some(command) };
-            mgr.volumes.waiting.insert(token, ask);
-            return out.jobs.push(rbd::Order::Volumes(Box::new(order)));
+            let work = VolumeRequest { volume, fscid, settings: Settings::of(c), command: Some(command) };
+            mgr.volumes.waiting.insert(token, request);
+            return out.jobs.push(rbd::WorkerRequest::Volumes(Box::new(work)));
         }
     };
     out.answers.push((token, answer));
 }
 
 /// Adds the pools to the worker's part of `fs volume info`.
-fn with_pools(mgr: &Manager, c: &Cluster<'_>, a: &Ask, output: &Output) -> Answer {
+fn with_pools(mgr: &Manager, c: &Cluster<'_>, a: &CommandRequest, output: &Output) -> Answer {
     let name = a.text("vol_name");
     let fs = c.fsmap.fs_by_name(&name).ok_or((Errno::ENOENT, format!("FS '{name}' not found")))?;
     let mut info: Map<String, Value> = serde_json::from_slice(&output.data).unwrap_or_default();
@@ -246,12 +246,14 @@ fn with_pools(mgr: &Manager, c: &Cluster<'_>, a: &Ask, output: &Output) -> Answe
 
 impl Manager {
     /// Takes news from the worker for volumes.
-    pub fn volumes_reported(&mut self, c: &Cluster<'_>, report: Report, out: &mut Orders) {
+    pub fn volumes_reported(&mut self, c: &Cluster<'_>, report: Report, out: &mut ManagerEffects) {
         match report {
             Report::Answered(token, answer) => {
-                let Some(ask) = self.volumes.waiting.remove(&token) else { return };
+                let Some(request) = self.volumes.waiting.remove(&token) else { return };
                 let answer = match answer {
-                    Ok(output) if ask.prefix == "fs volume info" => with_pools(self, c, &ask, &output),
+                    Ok(output) if request.prefix == "fs volume info" => {
+                        with_pools(self, c, &request, &output)
+                    }
                     answer => answer,
                 };
                 out.answers.push((token, answer));
@@ -262,7 +264,7 @@ impl Manager {
                     Some(outcome) => {
                         progress::ended(&mut self.progress, c, &id, &message, refs, outcome.err())
                     }
-                    None => progress::told(&mut self.progress, c, &id, &message, refs, part),
+                    None => progress::update_event(&mut self.progress, c, &id, &message, refs, part),
                 }
             }
             Report::Failed => {

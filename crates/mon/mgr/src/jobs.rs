@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use mgr_core::rbd::{
-    Action, Done, Job, Kept, MIRROR_SCHEDULES, Mirrored, Place, Seen, TASKS, TRASH_SCHEDULES,
+    Action, Done, ImageInfo, Job, MIRROR_SCHEDULES, Mirrored, PoolContents, PoolNamespace, TASKS,
+    TRASH_SCHEDULES,
 };
 use rados::{Errno, Local, Op, Pool, Rados};
 use rbd::mirror::{self, Info};
@@ -15,7 +16,7 @@ use types::rbd::feature;
 const KEPT_MAX: usize = 100_000;
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-fn pool(rados: &Local, at: &Place) -> Pool<Local> {
+fn pool(rados: &Local, at: &PoolNamespace) -> Pool<Local> {
     Pool::new(rados.clone(), at.pool).in_namespace(at.namespace.clone())
 }
 
@@ -27,18 +28,18 @@ pub async fn run(
 ) -> Result<Done, Errno> {
     match job {
         Job::ReadPool(id) => read_pool(rados, id).await.map(Done::Pool),
-        Job::LookAt(at, name) => {
+        Job::StatImage(at, name) => {
             let pool = pool(rados, &at);
             let id = directory::id_of(&pool, &name).await?;
             let header = Header::load(&pool, &id, true).await?;
-            Ok(Done::Image(Seen {
+            Ok(Done::Image(ImageInfo {
                 id,
                 has_parent: header.parent.is_some(),
                 has_snaps: !header.snaps.is_empty(),
                 migrates: header.has(feature::MIGRATING),
             }))
         }
-        Job::LookInTrash(at, id) => {
+        Job::FindInTrash(at, id) => {
             directory::trash_entry(&pool(rados, &at), &id).await.map(|_| Done::Nothing)
         }
         Job::Keep { at, object, key, value } => {
@@ -107,7 +108,7 @@ async fn texts(pool: &Pool<Local>, object: &'static str) -> Result<BTreeMap<Stri
     Ok(short.filter_map(|(k, v)| Some((text(k)?, text(v)?))).collect())
 }
 
-async fn read_pool(rados: &Local, id: PoolId) -> Result<Kept, Errno> {
+async fn read_pool(rados: &Local, id: PoolId) -> Result<PoolContents, Errno> {
     let pool = Pool::new(rados.clone(), id);
     let namespaces = directory::namespaces(&pool).await?;
     let schedules = texts(&pool, TRASH_SCHEDULES).await?;
@@ -126,5 +127,5 @@ async fn read_pool(rados: &Local, id: PoolId) -> Result<Kept, Errno> {
             }
         }
     }
-    Ok(Kept { namespaces, tasks, schedules, mirror_schedules, mirrored })
+    Ok(PoolContents { namespaces, tasks, schedules, mirror_schedules, mirrored })
 }

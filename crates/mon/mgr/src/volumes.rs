@@ -2,11 +2,11 @@
 
 use crate::mounts::FsMount;
 use crate::worker;
-use command::{Answer, Ask, fail};
+use command::{Answer, CommandRequest, fail};
 use fs_client::Session;
 use fs_volumes::{CloneEvent, Settings, Volume, pools};
 use messages::MFsMap;
-use mgr_core::volumes::{Order, Report};
+use mgr_core::volumes::{Report, VolumeRequest};
 use rados::{Conf, Errno, FsEvent, Host, Local, Rados};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// See the module's documentation. Dropping it ends the thread.
 pub struct VolumeWorker {
-    orders: mpsc::UnboundedSender<Box<Order>>,
+    requests: mpsc::UnboundedSender<Box<VolumeRequest>>,
     _ends: oneshot::Sender<()>,
 }
 
@@ -34,23 +34,23 @@ impl VolumeWorker {
     /// Starts one with its first order. It will log in as `conf` says.
     pub fn start(
         conf: Conf,
-        first: Box<Order>,
+        first: Box<VolumeRequest>,
         reports: mpsc::UnboundedSender<worker::Report>,
     ) -> io::Result<Self> {
-        let (orders, to_do) = mpsc::unbounded_channel();
+        let (requests, to_do) = mpsc::unbounded_channel();
         let (ends, ended) = oneshot::channel();
-        orders.send(first).expect("the receiver is here");
+        requests.send(first).expect("the receiver is here");
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let main = move || {
             tokio::task::LocalSet::new().block_on(&runtime, run(conf, to_do, ended, Reports(reports)))
         };
         std::thread::Builder::new().name("mgr-volumes".into()).spawn(main)?;
-        Ok(VolumeWorker { orders, _ends: ends })
+        Ok(VolumeWorker { requests, _ends: ends })
     }
 
     /// Gives it an order. It comes back when the worker has ended.
-    pub fn order(&self, order: Box<Order>) -> Result<(), Box<Order>> {
-        self.orders.send(order).map_err(|e| e.0)
+    pub fn submit(&self, request: Box<VolumeRequest>) -> Result<(), Box<VolumeRequest>> {
+        self.requests.send(request).map_err(|e| e.0)
     }
 }
 
@@ -66,7 +66,7 @@ impl Reports {
 
 async fn run(
     conf: Conf,
-    mut orders: mpsc::UnboundedReceiver<Box<Order>>,
+    mut requests: mpsc::UnboundedReceiver<Box<VolumeRequest>>,
     mut ended: oneshot::Receiver<()>,
     reports: Reports,
 ) {
@@ -74,18 +74,18 @@ async fn run(
         connected = Local::connect_for_files(&conf) => connected,
         _ = &mut ended => return,
     };
-    let refuse_rest = |orders: &mut mpsc::UnboundedReceiver<Box<Order>>, errno, why: &str| {
+    let refuse_rest = |requests: &mut mpsc::UnboundedReceiver<Box<VolumeRequest>>, errno, why: &str| {
         tracing::warn!("{why}");
-        orders.close();
-        std::iter::from_fn(|| orders.try_recv().ok())
-            .for_each(|order| reports.send(order.refuse(errno, why)));
+        requests.close();
+        std::iter::from_fn(|| requests.try_recv().ok())
+            .for_each(|request| reports.send(request.refuse(errno, why)));
         reports.send(Report::Failed);
     };
     let (rados, events) = match connected {
         Ok(connected) => connected,
         Err(e) => {
             let why = format!("the manager's worker cannot log in as {}: {e}", conf.name);
-            return refuse_rest(&mut orders, e.errno(), &why);
+            return refuse_rest(&mut requests, e.errno(), &why);
         }
     };
     reports.send(Report::At(rados.addrs()));
@@ -99,13 +99,13 @@ async fn run(
         volumes: BTreeMap::new(),
         commands: Rc::default(),
     };
-    let is_shut_out = tokio::select! {
-        is_shut_out = worker.serve(&mut orders) => is_shut_out,
+    let is_blocklisted = tokio::select! {
+        is_blocklisted = worker.serve(&mut requests) => is_blocklisted,
         _ = &mut ended => false,
     };
-    if is_shut_out {
+    if is_blocklisted {
         let why = "the manager's worker has lost its session, try again";
-        refuse_rest(&mut orders, Errno::EAGAIN, why);
+        refuse_rest(&mut requests, Errno::EAGAIN, why);
         for token in worker.commands.take() {
             reports.send(Report::Answered(token, fail(Errno::EAGAIN, why)));
         }
@@ -128,15 +128,15 @@ struct Mounts {
 
 impl Mounts {
     /// Works until nothing is left to do, or, returning true, until the cluster has shut this client out.
-    async fn serve(&mut self, orders: &mut mpsc::UnboundedReceiver<Box<Order>>) -> bool {
+    async fn serve(&mut self, requests: &mut mpsc::UnboundedReceiver<Box<VolumeRequest>>) -> bool {
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut last_busy = Instant::now();
         loop {
             tokio::select! {
-                Some(order) = orders.recv() => {
+                Some(request) = requests.recv() => {
                     last_busy = Instant::now();
-                    self.take(*order);
+                    self.take(*request);
                 }
                 Some(event) = self.events.recv() => self.handle(event),
                 _ = ticks.tick() => {
@@ -149,8 +149,8 @@ impl Mounts {
                         last_busy = Instant::now();
                     } else if last_busy.elapsed() >= IDLE {
                         // An order that has slipped in goes back: no two workers may work at once.
-                        orders.close();
-                        return !orders.is_empty();
+                        requests.close();
+                        return !requests.is_empty();
                     }
                 }
             }
@@ -216,8 +216,8 @@ impl Mounts {
         volume
     }
 
-    fn take(&mut self, order: Order) {
-        let Order { volume: name, fscid, settings, command } = order;
+    fn take(&mut self, request: VolumeRequest) {
+        let VolumeRequest { volume: name, fscid, settings, command } = request;
         let volume = fscid.map(|fscid| self.volume(fscid, &name));
         if let Some(volume) = &volume {
             let mgr_core::volumes::Settings { max_concurrent_clones, snapshot_clone_delay } = settings;
@@ -227,10 +227,16 @@ impl Mounts {
         let (rados, reports, commands) = (self.rados.clone(), self.reports.clone(), self.commands.clone());
         commands.borrow_mut().insert(command.token);
         self.rados.spawn(async move {
-            let ask = Ask { prefix: command.prefix, map: command.arguments, ..Ask::default() };
+            let command_request = CommandRequest {
+                prefix: command.prefix,
+                map: command.arguments,
+                ..CommandRequest::default()
+            };
             let answer: Answer = match volume {
-                Some(volume) => volume.run(&ask, &command.mon_addrs).await,
-                None if ask.prefix == "fs volume create" => pools::create_volume(&rados, &name).await,
+                Some(volume) => volume.run(&command_request, &command.mon_addrs).await,
+                None if command_request.prefix == "fs volume create" => {
+                    pools::create_volume(&rados, &name).await
+                }
                 None => pools::remove_volume(&rados, &name).await,
             };
             if commands.borrow_mut().remove(&command.token) {

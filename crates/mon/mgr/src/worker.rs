@@ -1,7 +1,7 @@
 //! [`Worker`]: the thread with the client. Orders go in, [`Report`]s come out.
 
 use crate::jobs;
-use mgr_core::rbd::{Done, Job, JobId, Order};
+use mgr_core::rbd::{Done, Job, JobId, WorkerRequest};
 use rados::{Conf, Errno, Local};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ pub enum Report {
 
 /// See the module's documentation.
 pub struct Worker {
-    orders: mpsc::UnboundedSender<Order>,
+    requests: mpsc::UnboundedSender<WorkerRequest>,
     /// The thread ends when this is gone.
     _ends: oneshot::Sender<()>,
 }
@@ -37,7 +37,7 @@ pub struct Worker {
 impl Worker {
     /// Starts one, which will log in as `conf` says.
     pub fn start(conf: Conf, reports: mpsc::UnboundedSender<Report>) -> io::Result<Worker> {
-        let (orders, to_do) = mpsc::unbounded_channel();
+        let (requests, to_do) = mpsc::unbounded_channel();
         let (ends, ended) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let main = move || {
@@ -51,17 +51,17 @@ impl Worker {
         };
         // (Nobody waits for its end, which may take until a piece of work is done.)
         std::thread::Builder::new().name("mgr-worker".into()).spawn(main)?;
-        Ok(Worker { orders, _ends: ends })
+        Ok(Worker { requests, _ends: ends })
     }
 
     /// Gives it an order. It comes back when the worker has ended.
-    pub fn order(&self, order: Order) -> Result<(), Order> {
-        self.orders.send(order).map_err(|e| e.0)
+    pub fn submit(&self, request: WorkerRequest) -> Result<(), WorkerRequest> {
+        self.requests.send(request).map_err(|e| e.0)
     }
 }
 
 /// The jobs under way.
-struct Desk {
+struct RunningJobs {
     rados: Local,
     reports: mpsc::UnboundedSender<Report>,
     /// Each with the wish that it end.
@@ -72,30 +72,30 @@ struct Desk {
     is_out: Cell<bool>,
 }
 
-impl Desk {
+impl RunningJobs {
     fn begin(self: &Rc<Self>, id: JobId, job: Job) {
-        let (desk, ends) = (self.clone(), Rc::new(Cell::new(false)));
+        let (jobs, ends) = (self.clone(), Rc::new(Cell::new(false)));
         self.running.borrow_mut().insert(id, ends.clone());
         tokio::task::spawn_local(async move {
-            let told = Cell::new(0);
+            let reported = Cell::new(0);
             let progress = |done: u64, all: u64| {
                 if ends.get() {
                     return Err(Errno::ECANCELED);
                 }
                 // A hundred steps are enough for anybody.
                 let percent = done.saturating_mul(100) / all.max(1);
-                if told.replace(percent) != percent {
-                    desk.report(Report::Advanced(id, done as f64 / all.max(1) as f64));
+                if reported.replace(percent) != percent {
+                    jobs.report(Report::Advanced(id, done as f64 / all.max(1) as f64));
                 }
                 Ok(())
             };
-            let result = jobs::run(&desk.rados, job, progress).await;
+            let result = jobs::run(&jobs.rados, job, progress).await;
             if result == Err(Errno::ESHUTDOWN) {
-                desk.is_out.set(true);
+                jobs.is_out.set(true);
             }
-            desk.report(Report::Ended(id, result));
-            desk.running.borrow_mut().remove(&id);
-            desk.changed.notify_one();
+            jobs.report(Report::Ended(id, result));
+            jobs.running.borrow_mut().remove(&id);
+            jobs.changed.notify_one();
         });
     }
 
@@ -104,16 +104,16 @@ impl Desk {
         let _ = self.reports.send(report);
     }
 
-    fn take(self: &Rc<Self>, order: Order) {
-        match order {
-            Order::Begin(id, job) => self.begin(id, job),
-            Order::End(id) => {
+    fn take(self: &Rc<Self>, request: WorkerRequest) {
+        match request {
+            WorkerRequest::Begin(id, job) => self.begin(id, job),
+            WorkerRequest::End(id) => {
                 if let Some(ends) = self.running.borrow().get(&id) {
                     ends.set(true);
                 }
             }
             // (The owner drops this worker, or turns to the other one.)
-            Order::Stop | Order::Volumes(_) => {}
+            WorkerRequest::Stop | WorkerRequest::Volumes(_) => {}
         }
     }
 
@@ -124,16 +124,16 @@ impl Desk {
 
 async fn serve(
     conf: Conf,
-    mut orders: mpsc::UnboundedReceiver<Order>,
+    mut requests: mpsc::UnboundedReceiver<WorkerRequest>,
     reports: mpsc::UnboundedSender<Report>,
 ) {
     let rados = match Local::connect(&conf).await {
         Ok(rados) => rados,
         Err(e) => {
             tracing::warn!("the manager's worker cannot log in as {}: {e}", conf.name);
-            orders.close();
-            while let Some(order) = orders.recv().await {
-                if let Order::Begin(id, _) = order {
+            requests.close();
+            while let Some(request) = requests.recv().await {
+                if let WorkerRequest::Begin(id, _) = request {
                     let _ = reports.send(Report::Ended(id, Err(e.errno())));
                 }
             }
@@ -141,7 +141,7 @@ async fn serve(
         }
     };
     let _ = reports.send(Report::At(rados.addrs()));
-    let desk = Rc::new(Desk {
+    let jobs = Rc::new(RunningJobs {
         rados,
         reports,
         running: RefCell::default(),
@@ -150,19 +150,19 @@ async fn serve(
     });
     loop {
         tokio::select! {
-            order = orders.recv() => match order {
-                Some(order) => desk.take(order),
+            request = requests.recv() => match request {
+                Some(request) => jobs.take(request),
                 None => break,
             },
-            () = desk.changed.notified() => {}
-            () = tokio::time::sleep(IDLE), if desk.is_idle() => orders.close(),
+            () = jobs.changed.notified() => {}
+            () = tokio::time::sleep(IDLE), if jobs.is_idle() => requests.close(),
         }
-        if desk.is_out.get() {
+        if jobs.is_out.get() {
             // The next order is for another worker.
-            orders.close();
+            requests.close();
         }
     }
-    while !desk.is_idle() {
-        desk.changed.notified().await;
+    while !jobs.is_idle() {
+        jobs.changed.notified().await;
     }
 }

@@ -11,18 +11,18 @@
 //! - A leader that loses its office forgets what it staged, and ends the sessions whose requests it cannot
 //!   answer any more; their clients ask again, and [`replica::Answers`] keeps a change from being made twice.
 //!
-//! Only this file and those in `office` know the whole machine. Services get the parts that they may read and
+//! Only this file and those in `dispatch` know the whole machine. Services get the parts that they may read and
 //! change ([`crate::state`]).
 
-use crate::after::AfterCommit;
-use crate::asked::Asked;
+use crate::after_commit::AfterCommit;
 use crate::auth;
-use crate::event::{MemberNews, MonEffect, MonEvent, Peer, QuorumInfo, SessionId};
-use crate::mon::looks::Looks;
-use crate::osd::Made;
+use crate::deferred::DeferredReplies;
+use crate::event::{MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, SessionId};
+use crate::mon::probes::Probes;
+use crate::osd::MapMessageCache;
 use crate::session::Session;
-use crate::sight::Sight;
 use crate::state::{MonConfig, View, Work};
+use crate::volatile::VolatileState;
 use bytes::Bytes;
 use cephx::env::Env;
 use replica::{Answers, Deferred, Proposals, Stored, Waits};
@@ -50,7 +50,7 @@ pub struct MonCore {
     /// The leader's: staged changes.
     pub(crate) work: Work,
     /// Sessions, reports and members, as this process sees them.
-    pub(crate) sight: Sight,
+    pub(crate) volatile: VolatileState,
     /// Global ids for those who log in here.
     pub(crate) ids: auth::Ids,
     /// Answers to requests that changed something.
@@ -64,7 +64,7 @@ pub struct MonCore {
     /// When the OSDMap changed last.
     pub(crate) map_changed: Utime,
     /// Commands that the manager's worker helps to answer.
-    pub(crate) asked: Asked,
+    pub(crate) deferred_replies: DeferredReplies,
     /// Members of the quorum, and monitors that come and go.
     pub(crate) members: Members,
     /// What subscribers share.
@@ -82,9 +82,9 @@ pub struct MonCore {
 #[derive(Default)]
 pub(crate) struct Members {
     /// What those of the quorum told about themselves; the leader's.
-    pub news: BTreeMap<String, MemberNews>,
+    pub reports: BTreeMap<String, MemberReport>,
     /// What members told us as their leader before we knew that we are.
-    pub early_news: BTreeMap<String, MemberNews>,
+    pub early_reports: BTreeMap<String, MemberReport>,
     /// Monitors that are being removed, and who waits for it.
     pub leaving: BTreeMap<String, Vec<AfterCommit>>,
     /// The next answer that is to wait waits for this monitor's removal.
@@ -99,7 +99,7 @@ pub(crate) struct Members {
 #[derive(Default)]
 pub(crate) struct Published {
     /// Messages with OSDMaps.
-    pub maps: Made,
+    pub maps: MapMessageCache,
     /// Versions of the state that changed keys with subscribers.
     pub keys: crate::mgr::subs::KvVersions,
     /// When digests for external managers were sent last.
@@ -117,9 +117,9 @@ impl MonCore {
         if view.monmap().rank_of(&view.cfg.name).is_none() {
             return Err(format!("mon.{} is not in the monmap", view.cfg.name));
         }
-        let sight = Sight {
+        let volatile = VolatileState {
             manager: mgr_core::Manager::new(),
-            looks: Looks::default(),
+            probes: Probes::default(),
             stalls: Default::default(),
             announced: BTreeMap::new(),
             sessions: BTreeMap::new(),
@@ -128,7 +128,7 @@ impl MonCore {
         let mut core = MonCore {
             work: Work::new(&view),
             view,
-            sight,
+            volatile,
             ids,
             answers: Answers::take(&mut stored),
             proposals: Proposals::load(&stored),
@@ -137,7 +137,7 @@ impl MonCore {
             in_flight_since: now,
             in_flight_bytes: 0,
             map_changed: Utime::ZERO,
-            asked: Asked::default(),
+            deferred_replies: DeferredReplies::default(),
             members: Members::default(),
             published: Published::default(),
             dropped_kinds: BTreeSet::new(),
@@ -192,7 +192,7 @@ impl MonCore {
     }
     /// True when few global ids are left: [`MonEvent::NeedGlobalIds`] asks for more.
     pub fn wants_global_ids(&self) -> bool {
-        self.ids.wanted().is_some()
+        self.ids.refill_request().is_some()
     }
     /// The central configuration's values for this monitor.
     pub fn central(&self) -> &BTreeMap<String, String> {
@@ -212,7 +212,7 @@ impl MonCore {
     }
     /// Sessions of a peer on either listener.
     pub fn sessions(&self) -> impl Iterator<Item = (&SessionId, &Peer)> {
-        self.sight.sessions.iter().map(|(id, s)| (id, &s.peer))
+        self.volatile.sessions.iter().map(|(id, s)| (id, &s.peer))
     }
     /// True while this monitor is of use to its clients: it can answer, or was able to a moment ago.
     pub fn is_serving(&self, now: Utime) -> bool {
@@ -244,26 +244,26 @@ impl MonCore {
         }
         let waits = self.proposals.waiting_in_flight().max(1) + self.deferred.len();
         let in_flight = self.proposals.is_in_flight();
-        self.sight.unproposed = in_flight.then_some((self.in_flight_since, waits as u64));
+        self.volatile.unproposed = in_flight.then_some((self.in_flight_since, waits as u64));
         std::mem::take(&mut self.effects)
     }
 
     pub(crate) fn one(&mut self, event: MonEvent) {
         match event {
             MonEvent::Opened(id, peer) => {
-                self.sight.sessions.insert(id, Session::new(id, peer));
+                self.volatile.sessions.insert(id, Session::new(id, peer));
             }
             MonEvent::LoggedIn(id, peer) => {
-                if let Some(s) = self.sight.sessions.get_mut(&id) {
+                if let Some(s) = self.volatile.sessions.get_mut(&id) {
                     s.peer = peer;
                 }
                 self.send_monmap(id);
             }
             MonEvent::Closed(id) => {
-                if let Some(s) = self.sight.sessions.remove(&id) {
-                    self.work.drafts(&self.view).mds.session_closed(s.peer.global_id, id, self.view.now);
+                if let Some(s) = self.volatile.sessions.remove(&id) {
+                    self.work.pending(&self.view).mds.session_closed(s.peer.global_id, id, self.view.now);
                 }
-                self.sight.manager.closed(id);
+                self.volatile.manager.closed(id);
             }
             MonEvent::Message(id, msg) => self.message(id, msg),
             MonEvent::Committed(p) => self.committed(&p),
@@ -272,30 +272,30 @@ impl MonCore {
             MonEvent::Readable(yes) => self.set_readable(yes),
             MonEvent::LeaderLost => self.leader_lost(),
             MonEvent::Installed(keys) => self.installed(keys),
-            MonEvent::News(news) => self.take_news(news),
-            MonEvent::Look(from, look) => {
-                let seen = self.sight.looks.answer(&look, self.view.now, self.view.version);
-                self.effects.push(MonEffect::Seen(from, seen));
+            MonEvent::MemberReport(report) => self.on_member_report(report),
+            MonEvent::Probe(from, probe) => {
+                let reply = self.volatile.probes.answer(&probe, self.view.now, self.view.version);
+                self.effects.push(MonEffect::ProbeReply(from, reply));
             }
-            MonEvent::Seen(from, seen) => self.sight.looks.answered(&self.view, &from, &seen),
-            MonEvent::Store(s) => self.sight.looks.own_store(s),
+            MonEvent::ProbeReply(from, reply) => self.volatile.probes.answered(&self.view, &from, &reply),
+            MonEvent::Store(s) => self.volatile.probes.own_store(s),
             MonEvent::Routed(id, msg) => self.routed(id, msg),
-            MonEvent::JoinAsked { name, node, addrs } => self.join_asked(&name, node, addrs),
-            MonEvent::Announced { name, reads } => drop(self.sight.announced.insert(name, reads)),
+            MonEvent::JoinRequested { name, node, addrs } => self.on_join_request(&name, node, addrs),
+            MonEvent::Announced { name, reads } => drop(self.volatile.announced.insert(name, reads)),
             MonEvent::Members(names) => self.members_changed(&names),
             MonEvent::Expelled => self.expelled(),
             MonEvent::MemberRefused { name, why } => self.member_refused(&name, &why),
             MonEvent::Tick => self.tick(),
             MonEvent::ClockStepped => self.clock_stepped(),
             MonEvent::LocalCommand { token, command } => self.local_command(token, command),
-            MonEvent::NeedGlobalIds => self.ask_for_global_ids(),
+            MonEvent::NeedGlobalIds => self.request_global_ids(),
             MonEvent::PendingKeyUsed(used) => self.pending_key_used(used),
-            MonEvent::Ordered(orders) => self.order(orders),
+            MonEvent::WorkerRequests(requests) => self.submit_work(requests),
             MonEvent::WorkerAt(addrs) => self.worker_at(addrs),
             MonEvent::Volumes(report) => self.volumes_reported(report),
             MonEvent::Worked(id, result) => self.worked(id, result),
             MonEvent::Advanced(id, part) => {
-                let manager = &mut self.sight.manager;
+                let manager = &mut self.volatile.manager;
                 self.view.with_cluster(|c| manager.advanced(c, id, part));
             }
             MonEvent::OptionChanged { name, value, layers } => {
@@ -323,7 +323,7 @@ impl MonCore {
         if !self.leads() && self.is_dirty() {
             // Only the leader changes anything: whoever staged this asked the wrong member.
             self.own_line("a change outside of the leader is dropped");
-            self.forget_staged();
+            self.discard_pending();
         }
         // What waits for nothing leaves; a message that is handled again may stage something new.
         while !self.is_dirty() {
@@ -336,12 +336,12 @@ impl MonCore {
         if self.gathers() {
             return;
         }
-        let mut batch = self.work.drafts(&self.view).stage(self.view.now);
+        let mut batch = self.work.pending(&self.view).encode_pending(self.view.now);
         if batch.is_empty() {
             return self.release_next();
         }
         let answered = self.proposals.waiting_for_next().iter().filter_map(|a| match a {
-            AfterCommit::Answer(_, asked, msg) => Some((*asked, replica::Answer::of(msg))),
+            AfterCommit::Answer(_, request_id, msg) => Some((*request_id, replica::Answer::of(msg))),
             _ => None,
         });
         self.answers.remember(answered, &mut batch);
@@ -355,7 +355,7 @@ impl MonCore {
     /// The next event of any kind, or the next tick, goes on.
     fn gathers(&self) -> bool {
         let soon = self.view.now.since(self.map_changed) < GATHER;
-        let sessions = &self.sight.sessions;
+        let sessions = &self.volatile.sessions;
         let is_osd = |id| sessions.get(&id).is_none_or(|s| s.osd_id().is_some());
         let for_osds = |a: &AfterCommit| a.session().is_some_and(is_osd);
         let waiting = self.proposals.waiting_for_next();

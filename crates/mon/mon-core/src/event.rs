@@ -1,9 +1,9 @@
 //! What goes into [`crate::MonCore`] and what comes out.
 
-use crate::wire::{Look, Seen};
+use crate::wire::{Probe, ProbeReply};
 use bytes::Bytes;
 use messages::Message;
-use mgr_core::rbd::{Done, JobId, Order};
+use mgr_core::rbd::{Done, JobId, WorkerRequest};
 use replica::{Batch, Proposal, Waits};
 use std::collections::BTreeMap;
 use types::logentry::LogEntry;
@@ -47,7 +47,7 @@ pub struct Peer {
 
 /// What a monitor tells the leader about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberNews {
+pub struct MemberReport {
     /// Its name.
     pub name: String,
     /// What it knows of its host (`mon metadata`); empty when nothing changed.
@@ -95,17 +95,17 @@ pub enum MonEvent {
     /// Our whole state was replaced by the quorum's.
     Installed(BTreeMap<String, Bytes>),
     /// A monitor (we too) told the leader something about itself.
-    News(MemberNews),
+    MemberReport(MemberReport),
     /// A monitor that leads (by name) looks at us.
-    Look(String, Look),
+    Probe(String, Probe),
     /// A monitor (by name) answered our look.
-    Seen(String, Seen),
+    ProbeReply(String, ProbeReply),
     /// The shell looked at our store.
     Store(StoreState),
     /// The leader answered a message that was handed to it.
     Routed(SessionId, Message),
     /// A monitor outside of the quorum asks to be let in, and proved the key of `mon.`.
-    JoinAsked {
+    JoinRequested {
         /// Its name.
         name: String,
         /// Its identity in the log.
@@ -147,7 +147,7 @@ pub enum MonEvent {
     /// A login used a pending key.
     PendingKeyUsed(UsedPending),
     /// The manager has orders for its worker, which has no key yet.
-    Ordered(Vec<Order>),
+    WorkerRequests(Vec<WorkerRequest>),
     /// The worker has logged in with these addresses.
     WorkerAt(AddrVec),
     /// A job of the worker has ended.
@@ -192,11 +192,11 @@ pub enum MonEffect {
     /// Hand a session's message to the leader, which answers by [`MonEvent::Routed`].
     Forward(SessionId, Peer, Message),
     /// Tell the leader.
-    TellLeader(MemberNews),
+    TellLeader(MemberReport),
     /// Look at this member.
-    Look(String, Look),
+    Probe(String, Probe),
     /// Answer this monitor's look.
-    Seen(String, Seen),
+    ProbeReply(String, ProbeReply),
     /// Let this monitor into the quorum.
     Admit {
         /// Its name.
@@ -235,7 +235,7 @@ pub enum MonEffect {
         command: String,
     },
     /// An order to the manager's worker, which is [`crate::WORKER`] to the cluster.
-    Work(Order),
+    Work(WorkerRequest),
     /// Take part in the quorum, or be silent to the other monitors.
     TakePart(bool),
     /// The feature bits that peers of the monitor must have changed (they follow from the OSDMap).

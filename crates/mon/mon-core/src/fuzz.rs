@@ -4,8 +4,8 @@
 //! Bytes choose a command of the table and, for each of its parameters, a value from a list of likely and
 //! unlikely ones, so that most inputs get past the first checks; a command may also be raw text.
 
+use crate::dispatch::table::{FLAG_MGR, row, rows};
 use crate::event::Role;
-use crate::office::table::{FLAG_MGR, row, rows};
 use crate::testing::{Disk, World};
 use bytes::Bytes;
 use serde_json::{Map, Value};
@@ -241,7 +241,7 @@ fn disk() -> Disk {
 }
 
 /// What one step came to, as a number: the same for all steps of which nothing more would be learned.
-fn look(what: &impl Hash) -> u64 {
+fn fingerprint(what: &impl Hash) -> u64 {
     let mut h = Fnv(0xcbf2_9ce4_8422_2325);
     what.hash(&mut h);
     h.finish()
@@ -264,7 +264,7 @@ impl Hasher for Fnv {
 const TEXTS: u64 = 16;
 
 /// Of a command: which one, with which parameters, its code, and its text without names and numbers.
-fn look_of_command(json: &str, ret: i32, text: &str) -> u64 {
+fn command_fingerprint(json: &str, ret: i32, text: &str) -> u64 {
     let given: Map<String, Value> = serde_json::from_str(json).unwrap_or_default();
     let prefix = given.get("prefix").and_then(Value::as_str).and_then(row).map(|s| s.prefix);
     // (Raw text may name anything: only parameters of the command count.)
@@ -276,12 +276,12 @@ fn look_of_command(json: &str, ret: i32, text: &str) -> u64 {
         .filter(|n| given.contains_key(*n))
         .collect();
     let words = text.split(|c: char| !c.is_ascii_lowercase()).filter(|w| w.len() > 3);
-    look(&(prefix, names, ret, look(&words.take(4).collect::<Vec<_>>()) % TEXTS))
+    fingerprint(&(prefix, names, ret, fingerprint(&words.take(4).collect::<Vec<_>>()) % TEXTS))
 }
 
 /// Runs the commands of one input; answers what was seen.
 pub fn fuzz_commands(data: &[u8]) -> Vec<u64> {
-    let mut looks = Vec::new();
+    let mut fingerprints = Vec::new();
     let mut r = Reader(data);
     let mut w = World::open_disk(disk());
     let daemons = ["a", "b"].map(|n| w.open(Role::Mon, &format!("mds.{n}"), 7500, "profile mds"));
@@ -296,14 +296,14 @@ pub fn fuzz_commands(data: &[u8]) -> Vec<u64> {
             let map = w.core.fsmap();
             let served = map.filesystems.values().flat_map(|f| f.mds_map.mds_info.values());
             let states: Vec<i32> = served.map(|i| i.state).collect();
-            looks.push(look(&(who, state, states, map.standby_daemons.len())));
+            fingerprints.push(fingerprint(&(who, state, states, map.standby_daemons.len())));
             continue;
         }
         let Some((role, json)) = r.command() else { break };
         let input = Bytes::from(r.bytes());
         // Any answer will do, but there must be one.
         let (ret, text, _) = w.command_with(role, &json, input);
-        looks.push(look_of_command(&json, ret, &text));
+        fingerprints.push(command_fingerprint(&json, ret, &text));
         w.advance(3);
     }
     w.advance(700);
@@ -311,7 +311,7 @@ pub fn fuzz_commands(data: &[u8]) -> Vec<u64> {
     let epoch = w.core.osdmap().epoch;
     let again = w.restarted();
     assert!(again.core.osdmap().epoch >= epoch, "a restart loses epochs");
-    looks
+    fingerprints
 }
 
 /// The byte for the value that a parameter of this name likely wants.

@@ -1,18 +1,19 @@
 //! The monitor as a pure machine: [`MonCore`] takes events and gives effects.
 //!
 //! Ring 2 (cores): no sockets, files or clocks. The services have a folder each (`osd`, `mds`, `auth`, ...):
-//! its committed state, its next state, its commands. `office` and `core` join them, and know the whole
+//! its committed state, its next state, its commands. `dispatch` and `core` join them, and know the whole
 //! machine; nobody else does.
 
 #![recursion_limit = "512"]
 
 mod adopt;
-mod after;
-mod asked;
+mod after_commit;
 mod auth;
 pub mod authz;
 mod config;
 mod core;
+mod deferred;
+mod dispatch;
 pub mod event;
 pub mod fuzz;
 pub mod fuzz_manager;
@@ -23,26 +24,25 @@ mod mds;
 mod mgr;
 mod mkfs;
 mod mon;
-mod office;
 mod osd;
 mod rebuild;
+mod response;
 mod run;
 mod session;
-mod sight;
 mod state;
 pub mod testing;
-mod then;
+mod volatile;
 pub mod wire;
 
 pub use adopt::{AdoptError, adopt};
 pub use auth::{keyring_text, parse_keyring};
 pub use core::MonCore;
+pub use dispatch::{VOLUMES_WORKER, WORKER, of_process, rights, table};
 pub use event::{
-    LogLevel, MemberNews, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, StoreState, Unproposed,
+    LogLevel, MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, StoreState, Unproposed,
 };
 pub use mkfs::{MkfsConfig, mkfs};
 pub use mon::injection::{InjectError, StoredMonMap};
-pub use office::{VOLUMES_WORKER, WORKER, of_process, rights, table};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};
 pub use replica::{Batch, Proposal};
 pub use state::{MonConfig, View};

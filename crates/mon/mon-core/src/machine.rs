@@ -2,8 +2,8 @@
 //! share.
 
 use crate::core::MonCore;
-use crate::event::{MemberNews, MonEffect, MonEvent, Peer};
-use crate::wire::{Look, Seen};
+use crate::event::{MemberReport, MonEffect, MonEvent, Peer};
+use crate::wire::{Probe, ProbeReply};
 use denc::DencError;
 use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
@@ -34,12 +34,12 @@ impl Machine for MonCore {
     }
     fn heard(from: &str, msg: &Message) -> Result<Option<MonEvent>, DencError> {
         Ok(match msg.header.kind {
-            Look::KIND => Some(MonEvent::Look(from.to_owned(), msg.decode()?)),
-            Seen::KIND => Some(MonEvent::Seen(from.to_owned(), msg.decode()?)),
-            MemberNews::KIND => {
-                let news: MemberNews = msg.decode()?;
+            Probe::KIND => Some(MonEvent::Probe(from.to_owned(), msg.decode()?)),
+            ProbeReply::KIND => Some(MonEvent::ProbeReply(from.to_owned(), msg.decode()?)),
+            MemberReport::KIND => {
+                let report: MemberReport = msg.decode()?;
                 // A member may see us elected before we do. So news count also while we do not lead.
-                (news.name == from).then_some(MonEvent::News(news))
+                (report.name == from).then_some(MonEvent::MemberReport(report))
             }
             kind => return Err(DencError::Invalid { what: "message of a monitor", value: kind.into() }),
         })
@@ -58,7 +58,7 @@ fn event_of(event: Event<Peer, MonEvent>) -> MonEvent {
         Event::Quorum(info) => MonEvent::Quorum(info),
         Event::Readable(yes) => MonEvent::Readable(yes),
         Event::LeaderLost => MonEvent::LeaderLost,
-        Event::JoinAsked { name, node, addrs } => MonEvent::JoinAsked { name, node, addrs },
+        Event::JoinRequested { name, node, addrs } => MonEvent::JoinRequested { name, node, addrs },
         Event::Announced { name, reads } => MonEvent::Announced { name, reads },
         Event::Members(names) => MonEvent::Members(names),
         Event::Expelled => MonEvent::Expelled,
@@ -74,9 +74,9 @@ fn effect_of(effect: MonEffect) -> Effect<Peer, MonEffect> {
         MonEffect::Send(id, msg) => Effect::Send(id, msg),
         MonEffect::Close(id) => Effect::Close(id),
         MonEffect::Forward(id, peer, msg) => Effect::Forward(id, peer, msg),
-        MonEffect::TellLeader(news) => Effect::TellLeader(message(&news)),
-        MonEffect::Look(name, look) => Effect::Tell(name, message(&look)),
-        MonEffect::Seen(name, seen) => Effect::Tell(name, message(&seen)),
+        MonEffect::TellLeader(report) => Effect::TellLeader(message(&report)),
+        MonEffect::Probe(name, probe) => Effect::Tell(name, message(&probe)),
+        MonEffect::ProbeReply(name, reply) => Effect::Tell(name, message(&reply)),
         MonEffect::Admit { name, node } => Effect::Admit { name, node },
         MonEffect::Expel(name) => Effect::Expel(name),
         MonEffect::TakePart(yes) => Effect::TakePart(yes),

@@ -89,7 +89,7 @@ pub enum RebuildError {
     NoMaps,
     /// The maps do not follow each other.
     #[error("OSDMap {0} does not follow the one before it")]
-    Order(Epoch),
+    OutOfOrder(Epoch),
     /// An incremental cannot be used.
     #[error("incremental {epoch} of the OSDMap")]
     Incremental {
@@ -210,7 +210,7 @@ fn put_segment(
     let mut map = s.first;
     if let Some(b) = before {
         if b.epoch >= map.epoch {
-            return Err(RebuildError::Order(map.epoch));
+            return Err(RebuildError::OutOfOrder(map.epoch));
         }
         keys.insert(num_key(GAP, map.epoch.0.into()), encoded(&b.epoch));
     }
@@ -220,7 +220,7 @@ fn put_segment(
             denc::from_bytes(&bytes).map_err(|source| RebuildError::Decode { epoch, source })?;
         map.apply_incremental(&inc).map_err(|source| RebuildError::Incremental { epoch, source })?;
         if map.epoch != epoch {
-            return Err(RebuildError::Order(epoch));
+            return Err(RebuildError::OutOfOrder(epoch));
         }
         keys.insert(num_key("osdmap/inc/", epoch.0.into()), bytes);
         if epoch.0.is_multiple_of(FULL_EVERY) {

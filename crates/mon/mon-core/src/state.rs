@@ -1,20 +1,20 @@
 //! The monitors' state in its two halves.
 //!
 //! - [`View`] is committed: every member has it, and whoever reads gets it.
-//! - [`Work`] is the leader's: the changes that no commit holds yet, and what the leader watches. [`Drafts`]
+//! - [`Work`] is the leader's: the changes that no commit holds yet, and what the leader watches. [`PendingState`]
 //!   joins both, for the code that prepares the next proposal. It ends with the leader's office.
 //!
 //! Code that reads gets a [`View`] and cannot see what is staged. Code that changes one service gets that
 //! service's draft. The services are listed in this file, and nowhere else.
 
-use crate::config::Place;
+use crate::config::ConfigLocation;
 use crate::event::{LogLevel, QuorumInfo};
 use crate::{auth, config, health, log, mds, mgr, mon, osd};
 use bytes::Bytes;
 use cephx::env::Env;
 use cephx::keyserver::AuthConfig;
 use mgr_core::Cluster;
-use replica::{Batch, Draft, Staged, Stored, Table};
+use replica::{Batch, PendingChanges, PendingTable, Stored, Table};
 use std::cell::RefCell;
 use std::rc::Rc;
 use types::logentry::LogPrio;
@@ -188,8 +188,8 @@ impl View {
                 "mds" if self.mds.map.daemons().any(|i| i.name == name) => None,
                 _ => return None,
             };
-            let place = Place::of(&self.osd.map.crush, entity, host.map_or("", String::as_str));
-            Some(self.config.values_for(entity, &place))
+            let location = ConfigLocation::of(&self.osd.map.crush, entity, host.map_or("", String::as_str));
+            Some(self.config.values_for(entity, &location))
         };
         f(&Cluster {
             now: self.now,
@@ -236,7 +236,7 @@ impl View {
 }
 
 /// The key store as it will be after the next commit.
-pub(crate) type Keys<'a> = Draft<'a, Bytes>;
+pub(crate) type Keys<'a> = PendingTable<'a, Bytes>;
 
 /// The leader's half, by service.
 pub(crate) struct Work {
@@ -244,7 +244,7 @@ pub(crate) struct Work {
     mds: mds::Work,
     auth: auth::Work,
     config: config::Work,
-    config_key: Staged<Bytes>,
+    config_key: PendingChanges<Bytes>,
     mon: mon::Work,
     mgr: mgr::Work,
     log: log::Work,
@@ -252,16 +252,16 @@ pub(crate) struct Work {
 }
 
 /// The next state, by service.
-pub(crate) struct Drafts<'a> {
-    pub osd: osd::Draft<'a>,
-    pub mds: mds::Draft<'a>,
-    pub auth: auth::Draft<'a>,
-    pub config: config::Draft<'a>,
+pub(crate) struct PendingState<'a> {
+    pub osd: osd::Pending<'a>,
+    pub mds: mds::Pending<'a>,
+    pub auth: auth::Pending<'a>,
+    pub config: config::Pending<'a>,
     pub keys: Keys<'a>,
-    pub mon: mon::Draft<'a>,
-    pub mgr: mgr::Draft<'a>,
-    pub log: log::Draft<'a>,
-    pub health: health::Draft<'a>,
+    pub mon: mon::Pending<'a>,
+    pub mgr: mgr::Pending<'a>,
+    pub log: log::Pending<'a>,
+    pub health: health::Pending<'a>,
 }
 
 impl Work {
@@ -272,7 +272,7 @@ impl Work {
             mds: mds::Work::new(&v.mds, v.now),
             auth: auth::Work::default(),
             config: config::Work::default(),
-            config_key: Staged::default(),
+            config_key: PendingChanges::default(),
             mon: mon::Work::default(),
             mgr: mgr::Work::default(),
             log: log::Work::new(&v.log),
@@ -300,34 +300,34 @@ impl Work {
         self.osd.is_dirty()
     }
     /// The next state, to read and to change.
-    pub fn drafts<'a>(&'a mut self, v: &'a View) -> Drafts<'a> {
-        Drafts {
-            osd: v.osd.draft(&mut self.osd),
-            mds: v.mds.draft(&mut self.mds),
-            auth: v.auth.draft(&mut self.auth),
-            config: v.config.draft(&mut self.config),
-            keys: Draft::new(&v.config_key, &mut self.config_key),
-            mon: v.mon.draft(&mut self.mon),
-            mgr: v.mgr.draft(&mut self.mgr),
-            log: v.log.draft(&mut self.log),
-            health: v.health.draft(&mut self.health),
+    pub fn pending<'a>(&'a mut self, v: &'a View) -> PendingState<'a> {
+        PendingState {
+            osd: v.osd.pending_osdmap(&mut self.osd),
+            mds: v.mds.pending_fsmap(&mut self.mds),
+            auth: v.auth.pending_auth(&mut self.auth),
+            config: v.config.pending_config(&mut self.config),
+            keys: PendingTable::new(&v.config_key, &mut self.config_key),
+            mon: v.mon.pending_monmap(&mut self.mon),
+            mgr: v.mgr.pending_mgrmap(&mut self.mgr),
+            log: v.log.pending_log(&mut self.log),
+            health: v.health.pending_health(&mut self.health),
         }
     }
 }
 
-impl Drafts<'_> {
+impl PendingState<'_> {
     /// Moves all that is staged into one batch.
-    pub fn stage(&mut self, now: Utime) -> Batch {
+    pub fn encode_pending(&mut self, now: Utime) -> Batch {
         let mut batch = Batch::default();
-        self.osd.stage(&mut batch, now);
-        self.auth.stage(&mut batch);
-        self.config.stage(&mut batch);
-        self.keys.stage(&mut batch);
-        self.log.stage(&mut batch);
-        self.health.stage(&mut batch);
-        self.mgr.stage(&mut batch);
-        self.mds.stage(&mut batch, now);
-        self.mon.stage(&mut batch);
+        self.osd.encode_osdmap(&mut batch, now);
+        self.auth.encode_auth(&mut batch);
+        self.config.encode_config(&mut batch);
+        self.keys.encode_pending(&mut batch);
+        self.log.encode_log(&mut batch);
+        self.health.encode_health(&mut batch);
+        self.mgr.encode_mgrmap(&mut batch);
+        self.mds.encode_fsmap(&mut batch, now);
+        self.mon.encode_monmap(&mut batch);
         batch
     }
 }

@@ -2,9 +2,9 @@
 //! proposal is durable at once.
 
 use crate::core::MonCore;
-use crate::event::{MemberNews, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, Unproposed};
+use crate::dispatch::rights::Channel;
+use crate::event::{MemberReport, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, Unproposed};
 use crate::mkfs::{MkfsConfig, mkfs};
-use crate::office::rights::Way;
 use crate::state::MonConfig;
 use bytes::Bytes;
 use cephx::crypto::{CryptoKey, KeyType};
@@ -16,7 +16,7 @@ use denc::Features;
 use messages::mgr::{MMgrCommand, MMgrCommandReply};
 use messages::mon::{MMonCommand, MMonCommandAck, MMonSubscribe, SubItem};
 use messages::{MCommand, MCommandReply, MMdsBeacon, MOsdBoot, Message, PaxosHeader, Payload};
-use mgr_core::rbd::{Done, Job, Order};
+use mgr_core::rbd::{Done, Job, WorkerRequest};
 use mgr_core::volumes::Report;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -47,7 +47,7 @@ pub struct World {
     /// What was sent, until someone takes it.
     pub sent: Vec<(SessionId, Message)>,
     /// Orders to the manager's worker.
-    pub orders: Vec<Order>,
+    pub worker_requests: Vec<WorkerRequest>,
     /// The worker, if there is one: it ends each job at once.
     pub worker: Option<Work>,
     /// Lines for the log file.
@@ -121,7 +121,7 @@ impl World {
             env,
             disk,
             sent: Vec::new(),
-            orders: Vec::new(),
+            worker_requests: Vec::new(),
             worker: None,
             lines: Vec::new(),
             entry_bytes_max: usize::MAX,
@@ -134,11 +134,11 @@ impl World {
 
     /// The monitor is alone in its quorum and leads.
     fn start_alone(&mut self, election_epoch: u64) {
-        self.event(MonEvent::News(MemberNews {
+        self.event(MonEvent::MemberReport(MemberReport {
             name: "a".to_owned(),
             metadata: BTreeMap::from([("hostname".to_owned(), "test".to_owned())]),
             mgr_addrs: address(6800),
-            ..MemberNews::default()
+            ..MemberReport::default()
         }));
         self.event(MonEvent::Members(vec!["a".to_owned()]));
         self.event(MonEvent::Quorum(QuorumInfo::alone("a", election_epoch, self.env.now())));
@@ -175,12 +175,12 @@ impl World {
                         next.extend(self.core.handle(self.env.now(), MonEvent::Closed(id)))
                     }
                     MonEffect::Log(_, line) => self.lines.push(line),
-                    MonEffect::Work(order) => match (&order, self.worker) {
-                        (Order::Begin(id, job), Some(work)) => {
+                    MonEffect::Work(request) => match (&request, self.worker) {
+                        (WorkerRequest::Begin(id, job), Some(work)) => {
                             let event = MonEvent::Worked(*id, work(job));
                             next.extend(self.core.handle(self.env.now(), event));
                         }
-                        _ => self.orders.push(order),
+                        _ => self.worker_requests.push(request),
                     },
                     _ => {}
                 }
@@ -279,11 +279,11 @@ impl World {
         let metadata = metadata.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         let boot = MOsdBoot { metadata, ..self.boot_message(osd, 7100 + osd as u16) };
         self.send(id, &boot);
-        let place = format!(
+        let location = format!(
             r#"{{"prefix":"osd crush create-or-move","id":{osd},"weight":1.0,"args":["host=h{osd}","root=default"]}}"#
         );
-        let (ret, text, _) = self.command(Role::Mon, &place);
-        assert_eq!(ret, 0, "{place}: {text}");
+        let (ret, text, _) = self.command(Role::Mon, &location);
+        assert_eq!(ret, 0, "{location}: {text}");
         self.subscribe(id, "osd_pg_creates", 0);
         id
     }
@@ -332,11 +332,13 @@ impl World {
 
     /// Plays the worker for volumes: each command succeeds without output.
     fn finish_volume_commands(&mut self) {
-        let orders: Vec<Order> =
-            self.orders.extract_if(.., |order| matches!(order, Order::Volumes(_))).collect();
-        for order in orders {
-            if let Order::Volumes(order) = order
-                && let Some(command) = order.command
+        let worker_requests: Vec<WorkerRequest> = self
+            .worker_requests
+            .extract_if(.., |request| matches!(request, WorkerRequest::Volumes(_)))
+            .collect();
+        for request in worker_requests {
+            if let WorkerRequest::Volumes(request) = request
+                && let Some(command) = request.command
             {
                 self.event(MonEvent::Volumes(Report::Answered(command.token, command::done(""))));
             }
@@ -347,7 +349,7 @@ impl World {
     pub fn command_as(
         &mut self,
         role: Role,
-        way: Way,
+        channel: Channel,
         entity: &str,
         caps: &str,
         command: &str,
@@ -358,8 +360,8 @@ impl World {
         };
         let id = self.open(role, entity, 9100, caps);
         let (fsid, cmd, data) = (FSID, vec![json.clone()], Bytes::new());
-        let answer = match (role, way) {
-            (_, Way::Tell) => {
+        let answer = match (role, channel) {
+            (_, Channel::Tell) => {
                 self.send(id, &MCommand { fsid, cmd, data });
                 self.take::<MCommandReply>(id).pop().map(|r| (r.r, r.rs, r.data))
             }

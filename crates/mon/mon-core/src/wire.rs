@@ -1,7 +1,7 @@
 //! Messages that only monitors send to each other, beside those of all members ([`replica::wire`]), and the
 //! encoding of a client for them.
 
-use crate::event::{MemberNews, Peer, Role, StoreState};
+use crate::event::{MemberReport, Peer, Role, StoreState};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use messages::Message;
@@ -12,9 +12,9 @@ use types::{AddrVec, EntityName, Utime};
 /// Log lines in one message.
 const LOG_MAX: usize = 1000;
 
-/// The leader looks at a member, which answers with [`Seen`].
+/// The leader looks at a member, which answers with [`ProbeReply`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Look {
+pub struct Probe {
     /// Grows with each look.
     pub number: u64,
     /// The newest change that the leader has.
@@ -23,8 +23,8 @@ pub struct Look {
 
 /// What a member shows to a leader that looks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
-    /// From [`Look`].
+pub struct ProbeReply {
+    /// From [`Probe`].
     pub number: u64,
     /// Its clock.
     pub clock: Utime,
@@ -63,7 +63,7 @@ impl Decode for Peer {
     }
 }
 
-impl Encode for MemberNews {
+impl Encode for MemberReport {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(3, 1, |e| {
             e.put(&self.name);
@@ -80,7 +80,7 @@ impl Encode for MemberNews {
         });
     }
 }
-impl Decode for MemberNews {
+impl Decode for MemberReport {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("monitor news", 3)?;
         let name = text(&mut d, "monitor name")?;
@@ -100,13 +100,13 @@ impl Decode for MemberNews {
             }
             false => None,
         };
-        let life = if v >= 3 { d.u64()? } else { 0 };
-        let wants_global_ids = wants.then_some(life);
-        Ok(MemberNews { name, metadata, mgr_addrs, log, wants_global_ids, used_pending })
+        let incarnation = if v >= 3 { d.u64()? } else { 0 };
+        let wants_global_ids = wants.then_some(incarnation);
+        Ok(MemberReport { name, metadata, mgr_addrs, log, wants_global_ids, used_pending })
     }
 }
 
-impl Encode for Look {
+impl Encode for Probe {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
             e.u64(self.number);
@@ -114,14 +114,14 @@ impl Encode for Look {
         });
     }
 }
-impl Decode for Look {
+impl Decode for Probe {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("monitor look", 1)?;
-        Ok(Look { number: d.u64()?, version: d.u64()? })
+        Ok(Probe { number: d.u64()?, version: d.u64()? })
     }
 }
 
-impl Encode for Seen {
+impl Encode for ProbeReply {
     fn encode(&self, e: &mut Encoder) {
         let s = &self.store;
         e.versioned(1, 1, |e| {
@@ -135,7 +135,7 @@ impl Encode for Seen {
         });
     }
 }
-impl Decode for Seen {
+impl Decode for ProbeReply {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("monitor seen", 1)?;
         let (number, clock, version) = (d.u64()?, d.get()?, d.u64()?);
@@ -145,14 +145,14 @@ impl Decode for Seen {
             store_bytes: d.u64()?,
             slowest_write_us: d.u64()?,
         };
-        Ok(Seen { number, clock, version, store })
+        Ok(ProbeReply { number, clock, version, store })
     }
 }
 
 replica::member_messages! {
-    MemberNews = 0x4106, "loligo_mon_news";
-    Look = 0x4108, "loligo_mon_look";
-    Seen = 0x4109, "loligo_mon_seen";
+    MemberReport = 0x4106, "loligo_mon_news";
+    Probe = 0x4108, "loligo_mon_look";
+    ProbeReply = 0x4109, "loligo_mon_seen";
 }
 
 /// Decodes a monitor's message of any kind, for the fuzzer: what it says of the bytes does not matter, only
@@ -165,18 +165,18 @@ pub fn fuzz(data: &[u8]) {
     m.header.version = 1;
     m.header.compat = 1;
     replica::wire::fuzz::<Peer>(&m);
-    let _ = m.decode::<MemberNews>();
-    let _ = m.decode::<Look>();
-    let _ = m.decode::<Seen>();
+    let _ = m.decode::<MemberReport>();
+    let _ = m.decode::<Probe>();
+    let _ = m.decode::<ProbeReply>();
 }
 
 /// News with something in every field that has no codec of its own.
-fn news() -> MemberNews {
-    MemberNews {
+fn member_report() -> MemberReport {
+    MemberReport {
         name: "a".into(),
         wants_global_ids: Some(77),
         used_pending: Some(("osd.3".into(), [7; 32])),
-        ..MemberNews::default()
+        ..MemberReport::default()
     }
 }
 
@@ -202,9 +202,12 @@ pub fn samples() -> Vec<Vec<u8>> {
         denc::to_bytes(&Forward { token: 3, client: peer, msg: msg.clone() }, Features::ALL),
         denc::to_bytes(&Route { token: 3, msg: Some(msg) }, Features::ALL),
         denc::to_bytes(&Join { name: "a".into(), node: 9, addrs: AddrVec::default() }, Features::ALL),
-        denc::to_bytes(&news(), Features::ALL),
-        denc::to_bytes(&Look { number: 4, version: 9 }, Features::ALL),
-        denc::to_bytes(&Seen { number: 4, clock: Utime::from_secs(9), ..Seen::default() }, Features::ALL),
+        denc::to_bytes(&member_report(), Features::ALL),
+        denc::to_bytes(&Probe { number: 4, version: 9 }, Features::ALL),
+        denc::to_bytes(
+            &ProbeReply { number: 4, clock: Utime::from_secs(9), ..ProbeReply::default() },
+            Features::ALL,
+        ),
         replica::Proposal { version: 7, batch }.to_bytes(),
     ];
     let with_kind = fronts.iter().map(|f| [&[0u8][..], f].concat());
@@ -247,15 +250,15 @@ mod tests {
             authenticated: true,
         };
         whole_or_nothing(&Forward { token: 3, client: peer, msg });
-        whole_or_nothing(&Look { number: 1, version: 2 });
-        whole_or_nothing(&Seen { number: 1, ..Seen::default() });
-        whole_or_nothing(&news());
+        whole_or_nothing(&Probe { number: 1, version: 2 });
+        whole_or_nothing(&ProbeReply { number: 1, ..ProbeReply::default() });
+        whole_or_nothing(&member_report());
     }
 
     /// Monitors of two versions speak to each other while a cluster is upgraded.
     #[test]
     fn messages_have_the_bytes_that_they_always_had() {
-        let seen = |m: &Message| {
+        let summary = |m: &Message| {
             let hex = |b: &Bytes| b.iter().map(|b| format!("{b:02x}")).collect::<String>();
             format!("{:x} v{} {} {}", m.header.kind, m.header.version, hex(&m.front), hex(&m.data))
         };
@@ -289,17 +292,20 @@ mod tests {
             Message::new(&Route { token: 3, msg: None }, Features::ALL),
             Message::new(&piece, Features::ALL),
             Message::new(&join, Features::ALL),
-            Message::new(&news(), Features::ALL),
+            Message::new(&member_report(), Features::ALL),
             Message::new(&Gone { token: 3 }, Features::ALL),
-            Message::new(&Look { number: 4, version: 9 }, Features::ALL),
-            Message::new(&Seen { number: 4, clock: Utime::from_secs(9), ..Seen::default() }, Features::ALL),
+            Message::new(&Probe { number: 4, version: 9 }, Features::ALL),
+            Message::new(
+                &ProbeReply { number: 4, clock: Utime::from_secs(9), ..ProbeReply::default() },
+                Features::ALL,
+            ),
             Message::new(&Standing { out: true }, Features::ALL),
             // From format level 2 on.
             Message::new(&Hello { reads: 2, ..hello.clone() }, Features::ALL),
             Message::new(&messages::MFormatLevel { level: 2 }, Features::ALL),
         ];
-        let seen: Vec<String> = all.iter().map(seen).collect();
+        let summary: Vec<String> = all.iter().map(summary).collect();
         let golden: Vec<&str> = include_str!("../tests/golden/members.txt").lines().collect();
-        assert_eq!(seen, golden);
+        assert_eq!(summary, golden);
     }
 }

@@ -3,24 +3,24 @@
 
 use crate::shell::Shell;
 use mon_core::{MonEvent, options, table};
-use runtime::common::{self, Way};
+use runtime::common::{self, ConfigObserver};
 use runtime::config::Source;
 use runtime::{PerfCounters, Process, SharedConfig};
 use std::rc::{Rc, Weak};
 
 /// Registers them.
 pub fn register(shell: &Rc<Shell>, process: &Process) {
-    let way = {
+    let observer = {
         let (shell, config) = (Rc::downgrade(shell), process.config.clone());
         let tell = move |names: &[String]| {
             names.iter().for_each(|n| tell_core(&shell, &config, n));
             Ok(())
         };
-        Way { on_change: Rc::new(tell), is_live }
+        ConfigObserver { on_change: Rc::new(tell), is_live }
     };
     let weak = Rc::downgrade(shell);
     let counters = move || weak.upgrade().map_or_else(PerfCounters::new, |shell| shell.counters());
-    process.register_common(Rc::new(counters), way);
+    process.register_common(Rc::new(counters), observer);
     let own = table::of_this_monitor();
     let more = [
         ("mon_status", "report status of monitors"),

@@ -17,7 +17,7 @@ pub struct Counters {
     elections: Counter,
     won: Counter,
     lost: Counter,
-    seen: Cell<(u64, Option<MonState>)>,
+    last_state: Cell<(u64, Option<MonState>)>,
 }
 
 impl Counters {
@@ -35,7 +35,7 @@ impl Counters {
             elections: counter("num_elections", "Elections participated in"),
             won: counter("election_win", "Elections won"),
             lost: counter("election_lose", "Elections lost"),
-            seen: Cell::new((0, None)),
+            last_state: Cell::new((0, None)),
             registry,
         }
     }
@@ -57,7 +57,7 @@ impl Counters {
 
     /// The quorum is like this now.
     pub fn quorum(&self, info: &QuorumInfo) {
-        let (epoch, state) = self.seen.replace((info.election_epoch, Some(info.state)));
+        let (epoch, state) = self.last_state.replace((info.election_epoch, Some(info.state)));
         if epoch != info.election_epoch {
             self.elections.inc();
         }
@@ -73,7 +73,7 @@ impl Counters {
 
     /// Looks at the maps, for the group `cluster`. (Nothing keeps them up to date meanwhile: it takes a walk
     /// over all PGs.)
-    pub fn look(&self, core: &MonCore) {
+    pub fn refresh(&self, core: &MonCore) {
         self.registry.clear("cluster");
         for (name, about, value) in core.cluster_numbers() {
             self.registry.gauge("cluster", name, about).set(value);

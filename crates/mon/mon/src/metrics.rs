@@ -36,14 +36,14 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Listens where it should: at `wanted`, or nowhere.
-    pub fn follow(&mut self, shell: &Rc<Shell>, wanted: Option<SocketAddr>) {
-        if wanted == self.at {
+    /// Listens where it should: at `address`, or nowhere.
+    pub fn follow(&mut self, shell: &Rc<Shell>, address: Option<SocketAddr>) {
+        if address == self.at {
             return;
         }
         self.stop();
-        self.at = wanted;
-        if let Some(at) = wanted {
+        self.at = address;
+        if let Some(at) = address {
             let task = tokio::task::spawn_local(listen(Rc::downgrade(shell), at));
             self.task = Some(task.abort_handle());
         }
@@ -65,11 +65,11 @@ async fn listen(shell: Weak<Shell>, at: SocketAddr) {
         tokio::time::sleep(RETRY).await;
     };
     tracing::info!("metrics at http://{at}/metrics");
-    let places = Arc::new(tokio::sync::Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(tokio::sync::Semaphore::new(CONNECTIONS_MAX));
     // (Dropped with this task, and the connections with it.)
     let mut connections = tokio::task::JoinSet::new();
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
         let Ok((stream, _)) = listener.accept().await else { continue };
         let shell = shell.clone();
@@ -79,7 +79,7 @@ async fn listen(shell: Weak<Shell>, at: SocketAddr) {
             http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(16 << 10);
             let connection = http.serve_connection(TokioIo::new(stream), service);
             let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
-            drop(place);
+            drop(permit);
         });
     }
 }

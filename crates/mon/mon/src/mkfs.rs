@@ -8,8 +8,8 @@ use crate::setup::core_config;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cephx::EntityAuth;
-use ensemble::store;
 use mon_core::{MkfsConfig, adopt, mkfs as core_mkfs, parse_keyring};
+use raft_group::store;
 use runtime::{Config, DaemonArgs, System, write_secret};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -88,8 +88,8 @@ pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {
         let map: OsdMap = denc::from_bytes(&bytes).with_context(|| format!("{path} is no OSDMap"))?;
         adopt(&mut keys, map, fsid, System::now()).with_context(|| path)?;
     }
-    let seed = founder(config, &map_names, map_first.as_deref()) == Some(config.identity().id.clone());
-    lay_down(&dir, &mon, &keys, seed)
+    let bootstrap = founder(config, &map_names, map_first.as_deref()) == Some(config.identity().id.clone());
+    lay_down(&dir, &mon, &keys, bootstrap)
 }
 
 /// Who may found the quorum: the first of `mon_initial_members` that is in the map, else the first of the
@@ -105,13 +105,13 @@ pub fn lay_down(
     dir: &Path,
     mon: &EntityAuth,
     keys: &BTreeMap<String, Bytes>,
-    seed: bool,
+    bootstrap: bool,
 ) -> anyhow::Result<()> {
     let node = quorum::NodeId(System::random_u64() | 1);
     write_secret(&dir.join("keyring"), &mon_core::keyring_text("mon.", mon, true))?;
     fs::write(dir.join("kv_backend"), "redb\n")?;
     fs::write(dir.join("min_mon_release"), "16\n")?;
-    store::create(dir, keys, node, seed)?;
+    store::create(dir, keys, node, bootstrap)?;
     fs::File::open(dir)?.sync_all()?;
     Ok(())
 }

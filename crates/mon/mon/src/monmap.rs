@@ -5,8 +5,8 @@
 use crate::rebuild::answering_at;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use ensemble::store::{self, Opened};
 use mon_core::StoredMonMap;
+use raft_group::store::{self, Opened};
 use replica::Proposal;
 use runtime::{Config, System};
 use std::fs;

@@ -10,8 +10,8 @@ use crate::mkfs;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use cephx::EntityAuth;
-use ensemble::store;
 use mon_core::MonCore;
+use raft_group::store;
 use replica::Machine;
 use runtime::Config;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::monmap::{MonInfo, MonMap};
 
-pub use ensemble::store::Held;
+pub use raft_group::store::Held;
 
 /// How long another monitor may take to accept a connection.
 const KNOCK: Duration = Duration::from_millis(500);
@@ -54,7 +54,7 @@ pub fn founder(config: &Config, map: &MonMap) -> Option<String> {
 pub fn check(targets: &[Target], set_aside: bool) -> anyhow::Result<()> {
     for t in targets {
         store::check_level(&t.data, MonCore::NEWEST_LEVEL)?;
-        match store::look(&t.data, MonCore::NEWEST_LEVEL) {
+        match store::inspect(&t.data, MonCore::NEWEST_LEVEL) {
             Held::Nothing | Held::Blank => {}
             Held::InUse => bail!("mon.{} runs on its store {}: stop it first", t.name, t.data.display()),
             Held::State if set_aside => {}
@@ -95,13 +95,15 @@ pub fn lay_down(
     let mut aside = Vec::new();
     for t in targets {
         make_dir(&t.data)?;
-        if store::look(&t.data, MonCore::NEWEST_LEVEL) != Held::Nothing {
+        if store::inspect(&t.data, MonCore::NEWEST_LEVEL) != Held::Nothing {
             aside.push((t.name.clone(), store::set_aside(&t.data)?));
         }
     }
     let (founders, joiners): (Vec<&Target>, Vec<&Target>) = targets.iter().partition(|t| t.name == founder);
-    for (t, seed) in joiners.into_iter().map(|t| (t, false)).chain(founders.into_iter().map(|t| (t, true))) {
-        mkfs::lay_down(&t.data, mon, keys, seed).with_context(|| format!("mon.{}", t.name))?;
+    for (t, bootstrap) in
+        joiners.into_iter().map(|t| (t, false)).chain(founders.into_iter().map(|t| (t, true)))
+    {
+        mkfs::lay_down(&t.data, mon, keys, bootstrap).with_context(|| format!("mon.{}", t.name))?;
     }
     Ok(aside)
 }

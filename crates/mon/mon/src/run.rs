@@ -5,12 +5,12 @@ use crate::metrics::Metrics;
 use crate::setup::core_config;
 use crate::shell::{Shell, Side};
 use anyhow::{Context, ensure};
-use ensemble::{Ensemble, quorum_config, store};
 use mgr::Report;
-use mon_core::{MemberNews, MonCore, MonEvent, Role as MonRole};
+use mon_core::{MemberReport, MonCore, MonEvent, Role as MonRole};
 use net::{Messenger, MessengerConfig, Policy};
+use raft_group::{RaftGroup, quorum_config, store};
 use replica::{Machine, MemberConfig};
-use runtime::daemon::Ask;
+use runtime::daemon::DaemonSignal;
 use runtime::program::Open;
 use runtime::{Config, Daemon, Log, StepDetector, System};
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ pub async fn serve(mut daemon: Daemon) -> anyhow::Result<()> {
     let result = event_loop(&monitor, reports, &mut open, &process.log).await;
     drop(open);
     monitor.messengers.iter().for_each(Messenger::shutdown);
-    monitor.shell.ensemble().close();
+    monitor.shell.raft_group().close();
     tracing::info!("{} stops", process.config.borrow().identity().name());
     result
 }
@@ -87,12 +87,12 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
         name: name.clone(),
         cluster: core.fsid(),
         addrs: addrs.clone(),
-        may_found: opened.may_seed,
+        may_found: opened.may_bootstrap,
         quorum: quorum_config(System::random_u64()),
     };
-    let ensemble = Ensemble::new(member, core, db, &opened.loaded)?;
+    let raft_group = RaftGroup::new(member, core, db, &opened.loaded)?;
     drop(opened.loaded);
-    let shell = Shell::new(ensemble, env, auth, reports);
+    let shell = Shell::new(raft_group, env, auth, reports);
     let lean = |cfg: MessengerConfig| MessengerConfig { lean: true, ..cfg };
     let mon_cfg = lean(MessengerConfig::new(EntityName::mon(rank as i64), 0));
     let mon = Messenger::new(mon_cfg, Rc::new(Side { shell: shell.clone(), role: MonRole::Mon }));
@@ -118,13 +118,13 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let mgr_addrs = mgr
         .bind_within(&runtime::listen::any_port(config, ip), runtime::listen::ports(config, ip)?)
         .with_context(|| format!("cannot listen on {ip} as manager"))?;
-    shell.event(MonEvent::News(MemberNews {
+    shell.event(MonEvent::MemberReport(MemberReport {
         name: name.clone(),
         metadata: metadata(),
         mgr_addrs,
-        ..MemberNews::default()
+        ..MemberReport::default()
     }));
-    shell.ensemble().start();
+    shell.raft_group().start();
     tracing::info!("mon.{name} listens at {addrs}");
     Ok(Monitor { shell, messengers: [mon, mgr], data })
 }
@@ -143,7 +143,7 @@ async fn event_loop(
     }
     let mut metrics = Metrics::default();
     let mut clock = StepDetector::default();
-    let mut quorum = std::pin::pin!(shell.ensemble().run());
+    let mut quorum = std::pin::pin!(shell.raft_group().run());
     loop {
         tokio::select! {
             why = &mut quorum => return Err(why),
@@ -154,14 +154,14 @@ async fn event_loop(
                 shell.event(MonEvent::Tick);
                 metrics.follow(shell, shell.metrics_at());
             }
-            _ = store.tick() => shell.look_at_store(data),
+            _ = store.tick() => shell.report_store_usage(data),
             Some(report) = reports.recv() => shell.reported(report),
-            ask = open.signals.next() => match ask {
-                Ask::Stop => {
+            signal = open.signals.next() => match signal {
+                DaemonSignal::Stop => {
                     metrics.stop();
                     return Ok(());
                 }
-                Ask::Reopen => log.reopen(),
+                DaemonSignal::Reopen => log.reopen(),
             },
         }
     }

@@ -1,8 +1,8 @@
 //! The monitor's store and the core's options, as the process's configuration names them.
 
 use anyhow::{Context, bail};
-use ensemble::store::{self, Store};
 use mon_core::MonCore;
+use raft_group::store::{self, Store};
 use replica::Machine;
 use runtime::{Config, System, VERSION};
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Between the core and the world: sessions to events, effects to messages, logins over the core's auth
 //! database.
 //!
-//! The core runs inside an [`Ensemble`], which speaks to the other monitors and keeps the store; here is what
+//! The core runs inside an [`RaftGroup`], which speaks to the other monitors and keeps the store; here is what
 //! clients and the process see of it. The manager's workers have threads of their own ([`mgr::Worker`]).
 
 mod login;
@@ -11,11 +11,10 @@ use anyhow::Context;
 use cephx::keyserver::{AuthConfig, MonAuthDb};
 use cephx::proto::AuthName;
 use cephx::{Env, MonAuthenticator, MonSecrets, ServiceClientAuth, ServiceServerAuth, V1MonLogin};
-use ensemble::{Ensemble, Host};
 use login::{Db, Login};
 use messages::{MAuth, MAuthReply, Message, kinds};
 use mgr::{Report, VolumeWorker, Worker};
-use mgr_core::rbd::Order;
+use mgr_core::rbd::WorkerRequest;
 use mgr_core::volumes;
 use mon_core::{
     LogLevel, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, VOLUMES_WORKER, WORKER,
@@ -23,9 +22,10 @@ use mon_core::{
 use msgr::auth::{AuthedPeer, ClientAuth, MODE_CRC, ServerAuth, SessionKeys};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MsgHold};
 use rados::Conf;
+use raft_group::{Host, RaftGroup};
 use replica::Event;
 use runtime::auth::connect_modes;
-use runtime::program::answer_told;
+use runtime::program::answer_tell;
 use runtime::{Process, Source, Turns};
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::BTreeMap;
@@ -41,9 +41,9 @@ pub type LocalAnswer = (i32, String, bytes::Bytes);
 
 /// The shell. Callbacks of the messengers come in through [`Side`].
 pub struct Shell {
-    ensemble: Ensemble<MonCore>,
+    raft_group: RaftGroup<MonCore>,
     /// A login found no global id left; asking for more is due.
-    asks_for_ids: Cell<bool>,
+    needs_global_ids: Cell<bool>,
     env: Rc<dyn Env>,
     auth_config: Rc<AuthConfig>,
     authenticator: OnceCell<Rc<MonAuthenticator>>,
@@ -52,7 +52,7 @@ pub struct Shell {
     v1_logins: RefCell<BTreeMap<SessionId, V1MonLogin>>,
     answers: RefCell<BTreeMap<u64, LocalAnswer>>,
     /// Commands by `tell` that the process answers: session, tid and text.
-    told: Turns<(SessionId, u64, String)>,
+    tell_commands: Turns<(SessionId, u64, String)>,
     process: OnceCell<Process>,
     next_token: Cell<u64>,
     counters: Counters,
@@ -110,9 +110,9 @@ impl Host<MonCore> for Shell {
                     p.follow(&values);
                 }
             }
-            MonEffect::Work(order) => self.work(order),
+            MonEffect::Work(request) => self.work(request),
             MonEffect::Tell { session, tid, command } => {
-                self.told.add((session, tid, command));
+                self.tell_commands.add((session, tid, command));
             }
             MonEffect::Send(..)
             | MonEffect::Close(_)
@@ -120,8 +120,8 @@ impl Host<MonCore> for Shell {
             | MonEffect::Derived(_)
             | MonEffect::Forward(..)
             | MonEffect::TellLeader(_)
-            | MonEffect::Look(..)
-            | MonEffect::Seen(..)
+            | MonEffect::Probe(..)
+            | MonEffect::ProbeReply(..)
             | MonEffect::Admit { .. }
             | MonEffect::TakePart(_)
             | MonEffect::Expel(_) => unreachable!("the ensemble takes these"),
@@ -133,8 +133,8 @@ impl Host<MonCore> for Shell {
     /// Commands by `tell` are answered when nothing else is being handled: they may change something here
     /// themselves.
     fn settled(&self) {
-        while let Some((id, tid, command)) = self.told.next() {
-            self.answer_told(id, tid, &command);
+        while let Some((id, tid, command)) = self.tell_commands.next() {
+            self.answer_tell(id, tid, &command);
         }
     }
 }
@@ -142,15 +142,15 @@ impl Host<MonCore> for Shell {
 impl Shell {
     /// Around a core that was loaded, with its part in the quorum. `reports` are for [`Shell::reported`].
     pub fn new(
-        ensemble: Ensemble<MonCore>,
+        raft_group: RaftGroup<MonCore>,
         env: Rc<dyn Env>,
         auth: AuthConfig,
         reports: mpsc::UnboundedSender<Report>,
     ) -> Rc<Shell> {
-        let logged = ensemble.logged();
+        let logged = raft_group.logged();
         let shell = Rc::new(Shell {
-            ensemble,
-            asks_for_ids: Cell::new(false),
+            raft_group,
+            needs_global_ids: Cell::new(false),
             env: env.clone(),
             auth_config: Rc::new(auth),
             authenticator: OnceCell::new(),
@@ -158,7 +158,7 @@ impl Shell {
             conns: RefCell::default(),
             v1_logins: RefCell::default(),
             answers: RefCell::default(),
-            told: Turns::default(),
+            tell_commands: Turns::default(),
             process: OnceCell::new(),
             next_token: Cell::new(1),
             counters: Counters::new(&logged),
@@ -168,7 +168,7 @@ impl Shell {
             reports,
         });
         let host: Weak<Shell> = Rc::downgrade(&shell);
-        shell.ensemble.set_host(host);
+        shell.raft_group.set_host(host);
         let db: Rc<dyn MonAuthDb> = Rc::new(Db(Rc::downgrade(&shell)));
         let a = MonAuthenticator::new(db, env, shell.auth_config.clone());
         let _ = shell.authenticator.set(a);
@@ -176,17 +176,17 @@ impl Shell {
     }
 
     /// This monitor's part in the quorum.
-    pub fn ensemble(&self) -> &Ensemble<MonCore> {
-        &self.ensemble
+    pub fn raft_group(&self) -> &RaftGroup<MonCore> {
+        &self.raft_group
     }
     fn core(&self) -> Ref<'_, MonCore> {
-        self.ensemble.machine()
+        self.raft_group.machine()
     }
 
     /// Tells which messenger serves as the monitor's.
     pub fn set_messenger(&self, m: Messenger) {
         m.set_features_required(self.core().required_features());
-        self.ensemble.set_messenger(m.clone());
+        self.raft_group.set_messenger(m.clone());
         let _ = self.mon.set(m);
         self.monmap_changed();
     }
@@ -197,14 +197,14 @@ impl Shell {
         let is_new =
             |h: &AddrVec| !known.iter().any(|k| k.0.iter().any(|a| h.0.iter().any(|b| a.sock == b.sock)));
         for h in hosts.into_iter().filter(is_new) {
-            self.ensemble.also_dial(h);
+            self.raft_group.also_dial(h);
         }
     }
 
     fn monmap_changed(&self) {
         let mons =
             self.core().monmap().mons.iter().map(|(n, i)| (n.clone(), i.public_addrs.clone())).collect();
-        self.ensemble.set_members(mons);
+        self.raft_group.set_members(mons);
         if let Some(m) = self.mon.get() {
             m.set_my_name(types::EntityName::mon(self.core().rank() as i64));
         }
@@ -212,31 +212,31 @@ impl Shell {
 
     /// Feeds one event to the core and does what follows from it.
     pub fn event(&self, event: MonEvent) {
-        self.ensemble.event(Event::Own(event));
+        self.raft_group.event(Event::Own(event));
     }
     /// Gives the worker an order. One that has ended makes room for another.
-    fn work(&self, order: Order) {
-        let order = match order {
-            Order::Stop => return drop((self.worker.take(), self.volume_worker.take())),
-            Order::Volumes(order) => return self.work_on_volume(order),
-            order => order,
+    fn work(&self, request: WorkerRequest) {
+        let request = match request {
+            WorkerRequest::Stop => return drop((self.worker.take(), self.volume_worker.take())),
+            WorkerRequest::Volumes(request) => return self.work_on_volume(request),
+            request => request,
         };
         let left = match &*self.worker.borrow() {
-            Some(worker) => worker.order(order).err(),
-            None => Some(order),
+            Some(worker) => worker.submit(request).err(),
+            None => Some(request),
         };
-        let Some(order) = left else { return };
+        let Some(request) = left else { return };
         let started =
             self.worker_conf(WORKER).and_then(|conf| Ok(Worker::start(conf, self.reports.clone())?));
         match started {
             Ok(worker) => {
                 // (It has just begun.)
-                let _ = worker.order(order);
+                let _ = worker.submit(request);
                 self.worker.replace(Some(worker));
             }
             Err(e) => {
                 tracing::warn!("no worker for the manager: {e}");
-                if let Order::Begin(id, _) = order {
+                if let WorkerRequest::Begin(id, _) = request {
                     let _ = self.reports.send(Report::Ended(id, Err(Errno::EAGAIN)));
                 }
             }
@@ -244,19 +244,19 @@ impl Shell {
     }
 
     /// The same for the worker that has the volumes.
-    fn work_on_volume(&self, order: Box<volumes::Order>) {
+    fn work_on_volume(&self, request: Box<volumes::VolumeRequest>) {
         let left = match &*self.volume_worker.borrow() {
-            Some(worker) => worker.order(order).err(),
-            None => Some(order),
+            Some(worker) => worker.submit(request).err(),
+            None => Some(request),
         };
-        let Some(order) = left else { return };
-        let start = |conf| Ok(VolumeWorker::start(conf, order.clone(), self.reports.clone())?);
+        let Some(request) = left else { return };
+        let start = |conf| Ok(VolumeWorker::start(conf, request.clone(), self.reports.clone())?);
         match self.worker_conf(VOLUMES_WORKER).and_then(start) {
             Ok(worker) => drop(self.volume_worker.replace(Some(worker))),
             Err(e) => {
                 let why = format!("no worker for the manager: {e}");
                 tracing::warn!("{why}");
-                let _ = self.reports.send(Report::Volumes(order.refuse(Errno::EAGAIN, &why)));
+                let _ = self.reports.send(Report::Volumes(request.refuse(Errno::EAGAIN, &why)));
             }
         }
     }
@@ -294,7 +294,7 @@ impl Shell {
     }
     /// What is counted, as of now.
     pub fn counters(&self) -> runtime::PerfCounters {
-        self.counters.look(&self.core());
+        self.counters.refresh(&self.core());
         self.counters.registry.clone()
     }
 
@@ -306,9 +306,9 @@ impl Shell {
         self.carry_out(MonEffect::Central(central));
     }
 
-    fn answer_told(&self, id: SessionId, tid: u64, command: &str) {
+    fn answer_tell(&self, id: SessionId, tid: u64, command: &str) {
         let Some(conn) = self.conns.borrow().get(&id).cloned() else { return };
-        let m = answer_told(self.process.get(), command);
+        let m = answer_tell(self.process.get(), command);
         conn.send(Message::new(&m, conn.features()).with_tid(tid));
     }
 
@@ -324,8 +324,8 @@ impl Shell {
     }
 
     /// Looks at the store and its file system, and tells the core.
-    pub fn look_at_store(&self, mon_data: &std::path::Path) {
-        self.event(MonEvent::Store(self.ensemble.store_state(mon_data)));
+    pub fn report_store_usage(&self, mon_data: &std::path::Path) {
+        self.event(MonEvent::Store(self.raft_group.store_state(mon_data)));
     }
 
     fn peer_of(role: Role, conn: &Connection, who: Option<&AuthedPeer>) -> Peer {
@@ -353,14 +353,14 @@ impl Shell {
             Err(e) => {
                 tracing::warn!("closing the session of {}: bad auth message: {e}", conn.peer_addrs());
                 self.close(id);
-                return self.ensemble.event(Event::Closed(id));
+                return self.raft_group.event(Event::Closed(id));
             }
         };
         let Some(a) = self.authenticator.get() else { return };
         if !self.is_serving() {
             // Another monitor may know better who may log in.
             self.close(id);
-            return self.ensemble.event(Event::Closed(id));
+            return self.raft_group.event(Event::Closed(id));
         }
         let mut reply = MAuthReply::default();
         let mut logged_in = None;
@@ -385,7 +385,7 @@ impl Shell {
         if self.login_result(reply.result) == Errno::EAGAIN.negated() {
             // We are behind, or lack a global id. A client would take any answer for a refusal of its key.
             self.close(id);
-            return self.ensemble.event(Event::Closed(id));
+            return self.raft_group.event(Event::Closed(id));
         }
         conn.send(Message::new(&reply, conn.features()).with_tid(msg.header.tid));
         if let Some(peer) = logged_in {
@@ -454,22 +454,22 @@ impl Dispatcher for Side {
             .map(|a| Box::new(a) as Box<dyn ClientAuth>)
     }
     fn on_connect(&self, conn: &Connection) {
-        self.shell.ensemble.connected(conn);
+        self.shell.raft_group.connected(conn);
     }
     fn on_accept(&self, conn: &Connection) {
         if self.is_monitor(conn) {
-            return self.shell.ensemble.accepted(conn);
+            return self.shell.raft_group.accepted(conn);
         }
         let id = self.id(conn);
         let peer = Shell::peer_of(self.role, conn, conn.peer().as_ref());
         tracing::debug!("session {id} with {} ({}) {}", peer.entity, peer.name, peer.addrs);
         self.shell.conns.borrow_mut().insert(id, conn.clone());
         self.shell.counters.opened(self.shell.conns.borrow().len());
-        self.shell.ensemble.event(Event::Opened(id, peer));
+        self.shell.raft_group.event(Event::Opened(id, peer));
     }
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
         let msg = match self.role {
-            Role::Mon => self.shell.ensemble.heard(conn, msg),
+            Role::Mon => self.shell.raft_group.heard(conn, msg),
             _ => Some(msg),
         };
         let Some(msg) = msg else { return };
@@ -478,10 +478,10 @@ impl Dispatcher for Side {
         if msg.header.kind == kinds::AUTH && self.role == Role::Mon {
             return self.shell.auth_message(id, conn, &msg);
         }
-        self.shell.ensemble.event(Event::Message(id, msg));
+        self.shell.raft_group.event(Event::Message(id, msg));
     }
     fn on_reset(&self, conn: &Connection) {
-        if self.role == Role::Mon && self.shell.ensemble.reset(conn) {
+        if self.role == Role::Mon && self.shell.raft_group.reset(conn) {
             return;
         }
         let id = self.id(conn);
@@ -490,7 +490,7 @@ impl Dispatcher for Side {
         }
         self.shell.counters.closed(self.shell.conns.borrow().len(), false);
         self.shell.v1_logins.borrow_mut().remove(&id);
-        self.shell.ensemble.event(Event::Closed(id));
+        self.shell.raft_group.event(Event::Closed(id));
     }
 }
 

@@ -7,8 +7,8 @@ use common::{Cluster, ok, run};
 use std::path::Path;
 use std::process::Command;
 
-fn contains(text: &str, wanted: &[&str]) {
-    for w in wanted {
+fn contains(text: &str, expected: &[&str]) {
+    for w in expected {
         assert!(text.contains(w), "{w:?} is not in:\n{text}");
     }
 }

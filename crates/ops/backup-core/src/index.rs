@@ -66,7 +66,7 @@ pub struct IndexFile {
 pub struct Index {
     packs: BTreeMap<Id, Vec<Blob>>,
     /// Of several packs with one blob, the one with the lowest id.
-    places: BTreeMap<(BlobKind, Id), (Id, u32)>,
+    locations: BTreeMap<(BlobKind, Id), (Id, u32)>,
 }
 
 impl Index {
@@ -76,8 +76,8 @@ impl Index {
         known.reserve_exact(blobs.len());
         if known.is_empty() {
             for (n, blob) in (0..).zip(&blobs) {
-                let place = self.places.entry((blob.kind, blob.id)).or_insert((id, n));
-                *place = (*place).min((id, n));
+                let location = self.locations.entry((blob.kind, blob.id)).or_insert((id, n));
+                *location = (*location).min((id, n));
             }
             known.extend(blobs);
         }
@@ -102,7 +102,7 @@ impl Index {
 
     /// A blob, and its pack.
     pub fn find(&self, kind: BlobKind, id: Id) -> Option<(Id, Blob)> {
-        let (pack, n) = self.places.get(&(kind, id))?;
+        let (pack, n) = self.locations.get(&(kind, id))?;
         Some((*pack, self.packs[pack][*n as usize]))
     }
 

@@ -8,16 +8,16 @@
 //! The former image enters the trash only when the name no longer opens it. Else a purge of the trash could
 //! remove a disk that is in use.
 
-const DRAFT_MARK: &str = ".loligo-restore-";
+const STAGING_MARK: &str = ".loligo-restore-";
 
 /// The name of the image that a restore fills beside `image`. Each restore has its own `number`.
-pub fn draft_name(image: &str, number: u32) -> String {
-    format!("{image}{DRAFT_MARK}{number:08x}")
+pub fn staging_name(image: &str, number: u32) -> String {
+    format!("{image}{STAGING_MARK}{number:08x}")
 }
 
 /// The image that `name` is a draft of.
 pub fn target_of(name: &str) -> Option<&str> {
-    let (image, number) = name.rsplit_once(DRAFT_MARK)?;
+    let (image, number) = name.rsplit_once(STAGING_MARK)?;
     let is_number = number.len() == 8 && number.bytes().all(|digit| digit.is_ascii_hexdigit());
     is_number.then_some(image)
 }
@@ -37,7 +37,7 @@ pub struct Observed {
     /// The name of the disk.
     pub target: Name,
     /// The name of the draft.
-    pub draft: Name,
+    pub staging: Name,
     /// The image that is listed under the disk's name also has an entry in the trash.
     pub is_trashed: bool,
 }
@@ -46,7 +46,7 @@ pub struct Observed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Remove the draft's `rbd_id` object, so that nobody removes the new disk by the draft's name.
-    HideDraft,
+    HideStaging,
     /// Write the draft's id into the disk's `rbd_id` object.
     Redirect,
     /// Enter the image with this id into the trash.
@@ -58,21 +58,21 @@ pub enum Step {
     /// The draft is the disk.
     Done,
     /// Somebody has removed the draft.
-    DraftIsGone,
+    StagingIsGone,
 }
 
 /// The next step for the draft with this id.
-pub fn next_step(observed: &Observed, draft_id: &str) -> Step {
-    let Observed { target, draft, is_trashed } = observed;
-    let is_draft = |id: &Option<String>| id.as_deref() == Some(draft_id);
+pub fn next_step(observed: &Observed, staging_id: &str) -> Step {
+    let Observed { target, staging, is_trashed } = observed;
+    let is_staging = |id: &Option<String>| id.as_deref() == Some(staging_id);
 
-    if !is_draft(&draft.listed) {
-        return if is_draft(&target.opens) { Step::Done } else { Step::DraftIsGone };
+    if !is_staging(&staging.listed) {
+        return if is_staging(&target.opens) { Step::Done } else { Step::StagingIsGone };
     }
-    if draft.opens.is_some() {
-        return Step::HideDraft;
+    if staging.opens.is_some() {
+        return Step::HideStaging;
     }
-    if !is_draft(&target.opens) {
+    if !is_staging(&target.opens) {
         return Step::Redirect;
     }
     match target.listed.clone() {
@@ -84,8 +84,8 @@ pub fn next_step(observed: &Observed, draft_id: &str) -> Step {
 
 /// True for a draft whose swap was broken off after the disk's name had begun to open it. It holds the
 /// disk's data, so it must be swapped in to the end, and never be discarded.
-pub fn is_live(target: &Name, draft_id: &str) -> bool {
-    target.opens.as_deref() == Some(draft_id)
+pub fn is_live(target: &Name, staging_id: &str) -> bool {
+    target.opens.as_deref() == Some(staging_id)
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn only_our_own_names_are_drafts() {
-        assert_eq!(target_of(&draft_name("disk", 0xbeef)), Some("disk"));
+        assert_eq!(target_of(&staging_name("disk", 0xbeef)), Some("disk"));
         for name in ["disk", "disk.restoring", "disk.loligo-restore-mine", "disk.loligo-restore-0000beef.old"]
         {
             assert_eq!(target_of(name), None, "{name}");

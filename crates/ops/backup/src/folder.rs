@@ -37,14 +37,14 @@ pub fn put(root: &Path, path: &str, bytes: &[u8]) -> io::Result<()> {
     let (target, unfinished) = (root.join(path), root.join(UNFINISHED));
     let folder = target.parent().unwrap_or(root);
     [folder, &unfinished].into_iter().try_for_each(make_folder)?;
-    let draft = unfinished.join(format!("{:016x}", runtime::System::random_u64()));
+    let temporary = unfinished.join(format!("{:016x}", runtime::System::random_u64()));
     let write = || {
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&draft)?;
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
         file.write_all(bytes)?;
         give(&file, root)?;
-        fs::rename(&draft, &target)
+        fs::rename(&temporary, &target)
     };
-    write().inspect_err(|_| drop(fs::remove_file(&draft)))?;
+    write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     File::open(folder)?.sync_all()
 }
 

@@ -1,29 +1,29 @@
 //! Backups of RBD images in a folder or an S3 bucket.
 //!
-//! Ring 3, around `backup-core`. A [`Repository`] lies in a [`Store`]. [`disks`] saves images, and [`upkeep`]
-//! prunes and verifies. A restore fills a [`Draft`], which [`replace`] puts in an image's place. Not here:
+//! Ring 3, around `backup-core`. A [`Repository`] lies in a [`Store`]. [`disks`] saves images, and [`maintenance`]
+//! prunes and verifies. A restore fills a [`StagingImage`], which [`replace`] puts in an image's place. Not here:
 //! schedules, and what the cloud knows of a disk (`steward`).
 //!
 //! Invariant: a file is whole or absent, and is stored after all that it names: packs, then the index, then
 //! the snapshot. Removal goes the other way. So no crash harms a finished backup.
 
 pub mod disks;
-mod drafts;
 mod folder;
 mod lock;
+pub mod maintenance;
 mod progress;
 pub mod replace;
 mod repository;
 mod s3;
+mod staging;
 mod store;
 #[cfg(test)]
 mod tests;
-pub mod upkeep;
 
-pub use drafts::{Draft, clear_drafts, new_draft_name};
 pub use progress::{Progress, size};
 pub use repository::{Backup, Files, Repository, new_password};
 pub use s3::S3Access;
+pub use staging::{StagingImage, clear_staging_images, new_staging_name};
 pub use store::Store;
 
 fn random<const N: usize>() -> [u8; N] {

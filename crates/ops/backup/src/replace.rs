@@ -120,14 +120,14 @@ impl Former {
     }
 
     /// True if a copy of this draft into the image has begun.
-    pub fn is_being_overwritten_by(&self, draft_id: &str) -> bool {
-        self.header.user_snap(&undo_snapshot(draft_id)).is_ok()
+    pub fn is_being_overwritten_by(&self, staging_id: &str) -> bool {
+        self.header.user_snap(&undo_snapshot(staging_id)).is_ok()
     }
 
     /// Refuses a draft that lacks one of the image's snapshots.
-    pub async fn check_snapshots(&self, pool: &Pool<Local>, draft_id: &str) -> Result<(), Error> {
-        let draft = Header::load(pool, draft_id, true).await?;
-        match self.snapshots().find(|snap| draft.user_snap(&snap.info.name).is_err()) {
+    pub async fn check_snapshots(&self, pool: &Pool<Local>, staging_id: &str) -> Result<(), Error> {
+        let staging = Header::load(pool, staging_id, true).await?;
+        match self.snapshots().find(|snap| staging.user_snap(&snap.info.name).is_err()) {
             Some(new) => {
                 Err(Error::Refused(format!("{} got the snapshot {} meanwhile", self.name, new.info.name)))
             }
@@ -137,8 +137,8 @@ impl Former {
 }
 
 /// The snapshot that keeps the former content of an image which is overwritten by this draft.
-pub fn undo_snapshot(draft_id: &str) -> String {
-    format!("before-restore-{draft_id}")
+pub fn undo_snapshot(staging_id: &str) -> String {
+    format!("before-restore-{staging_id}")
 }
 
 async fn look_up(pool: &Pool<Local>, name: &str) -> Result<Name, Errno> {
@@ -151,13 +151,13 @@ async fn look_up(pool: &Pool<Local>, name: &str) -> Result<Name, Errno> {
     Ok(Name { opens, listed })
 }
 
-async fn observe(pool: &Pool<Local>, name: &str, draft: &str) -> Result<Observed, Errno> {
+async fn observe(pool: &Pool<Local>, name: &str, staging: &str) -> Result<Observed, Errno> {
     let target = look_up(pool, name).await?;
     let is_trashed = match &target.listed {
         Some(id) => unless_missing(directory::trash_entry(pool, id).await)?.is_some(),
         None => false,
     };
-    Ok(Observed { target, draft: look_up(pool, draft).await?, is_trashed })
+    Ok(Observed { target, staging: look_up(pool, staging).await?, is_trashed })
 }
 
 async fn change_directory(pool: &Pool<Local>, method: &str, arguments: &[&str]) -> Result<(), Errno> {
@@ -181,8 +181,8 @@ async fn enter_trash(pool: &Pool<Local>, id: &str, label: &str, kept: Duration) 
     pool.call_write(names::TRASH, "rbd", "trash_add", &arguments).await
 }
 
-fn draft_is_gone(draft: &str) -> Error {
-    Error::Refused(format!("somebody has removed {draft}"))
+fn staging_is_gone(staging: &str) -> Error {
+    Error::Refused(format!("somebody has removed {staging}"))
 }
 
 /// The swap alone, without the checks of [`replace`]. It can be repeated. The trash refuses to remove the
@@ -190,41 +190,41 @@ fn draft_is_gone(draft: &str) -> Error {
 pub async fn swap_names(
     pool: &Pool<Local>,
     name: &str,
-    draft: &str,
-    draft_id: &str,
+    staging: &str,
+    staging_id: &str,
     label: &str,
     kept: Duration,
 ) -> Result<(), Error> {
     loop {
-        match swap::next_step(&observe(pool, name, draft).await?, draft_id) {
-            Step::HideDraft => pool.remove(names::id(draft)).await?,
-            Step::Redirect => pool.write_full(names::id(name), input(|e| e.put(draft_id))).await?,
+        match swap::next_step(&observe(pool, name, staging).await?, staging_id) {
+            Step::HideStaging => pool.remove(names::id(staging)).await?,
+            Step::Redirect => pool.write_full(names::id(name), input(|e| e.put(staging_id))).await?,
             Step::Trash(former) => enter_trash(pool, &former, label, kept).await?,
             Step::Unlist(former) => change_directory(pool, "dir_remove_image", &[name, &former]).await?,
-            Step::Rename => change_directory(pool, "dir_rename_image", &[draft, name, draft_id]).await?,
+            Step::Rename => change_directory(pool, "dir_rename_image", &[staging, name, staging_id]).await?,
             Step::Done => return Ok(()),
-            Step::DraftIsGone => return Err(draft_is_gone(draft)),
+            Step::StagingIsGone => return Err(staging_is_gone(staging)),
         }
     }
 }
 
-async fn copy(draft: &LocalImage, image: &LocalImage) -> Result<(), Errno> {
+async fn copy(staging: &LocalImage, image: &LocalImage) -> Result<(), Errno> {
     // A guest that starts meanwhile must not write between us.
     if image.header().has(feature::EXCLUSIVE_LOCK) {
         image.acquire_for_good().await?;
     }
-    match image.snap_create(&undo_snapshot(draft.id())).await {
+    match image.snap_create(&undo_snapshot(staging.id())).await {
         Ok(()) | Err(Errno::EEXIST) => {}
         Err(e) => return Err(e),
     }
 
-    let size = draft.size();
+    let size = staging.size();
     if image.size() < size {
         image.resize(size, false, |_, _| ()).await?;
     }
     let copy_chunk = async |n: usize| {
         let offset = n as u64 * CHUNK_BYTES;
-        let bytes = draft.read(offset, chunks::length(size, n)).await?;
+        let bytes = staging.read(offset, chunks::length(size, n)).await?;
         if rbd::stream::is_zero(&bytes) {
             return image.write_zeroes(offset, bytes.len() as u64).await;
         }
@@ -233,15 +233,15 @@ async fn copy(draft: &LocalImage, image: &LocalImage) -> Result<(), Errno> {
     each_chunk(size.div_ceil(CHUNK_BYTES) as usize, copy_chunk).await
 }
 
-async fn overwrite(pool: &Pool<Local>, former: &Former, draft_id: &str) -> Result<(), Errno> {
-    let draft = LocalImage::open_id(pool, draft_id, &Open { read_only: true, ..Open::default() }).await?;
+async fn overwrite(pool: &Pool<Local>, former: &Former, staging_id: &str) -> Result<(), Errno> {
+    let staging = LocalImage::open_id(pool, staging_id, &Open { read_only: true, ..Open::default() }).await?;
     let copied = async {
         let image = LocalImage::open_id(pool, &former.id, &Open::default()).await?;
-        let copied = copy(&draft, &image).await;
+        let copied = copy(&staging, &image).await;
         copied.and(image.close().await)
     };
     let copied = copied.await;
-    copied.and(draft.close().await)
+    copied.and(staging.close().await)
 }
 
 /// Makes `name` open the content of a whole draft. The former image is called `label` in the trash. It can
@@ -249,28 +249,28 @@ async fn overwrite(pool: &Pool<Local>, former: &Former, draft_id: &str) -> Resul
 pub async fn replace(
     pool: &Pool<Local>,
     name: &str,
-    draft: &str,
-    draft_id: &str,
+    staging: &str,
+    staging_id: &str,
     label: &str,
 ) -> Result<(), Error> {
-    if !swap::is_live(&look_up(pool, name).await?, draft_id)
+    if !swap::is_live(&look_up(pool, name).await?, staging_id)
         && let Some(former) = Former::find(pool, name).await?
     {
-        if look_up(pool, draft).await?.listed.as_deref() != Some(draft_id) {
-            return Err(draft_is_gone(draft));
+        if look_up(pool, staging).await?.listed.as_deref() != Some(staging_id) {
+            return Err(staging_is_gone(staging));
         }
 
         // A copy that has begun must end, whoever has opened the image since.
-        let has_begun = former.is_being_overwritten_by(draft_id);
+        let has_begun = former.is_being_overwritten_by(staging_id);
         if !has_begun {
             former.await_free(pool).await?;
         }
         if has_begun || former.is_overwritten {
-            let copied = overwrite(pool, &former, draft_id).await;
+            let copied = overwrite(pool, &former, staging_id).await;
 
             // Without its snapshot nothing has been written, and repeating would not help.
             if copied == Err(Errno::EDQUOT)
-                && Header::load(pool, &former.id, true).await?.user_snap(&undo_snapshot(draft_id)).is_err()
+                && Header::load(pool, &former.id, true).await?.user_snap(&undo_snapshot(staging_id)).is_err()
             {
                 return Err(Error::Refused(format!(
                     "{name} has reached its snapshot limit or its pool's quota"
@@ -278,9 +278,9 @@ pub async fn replace(
             }
             return Ok(copied?);
         }
-        former.check_snapshots(pool, draft_id).await?;
+        former.check_snapshots(pool, staging_id).await?;
     }
-    swap_names(pool, name, draft, draft_id, label, FORMER_KEPT).await
+    swap_names(pool, name, staging, staging_id, label, FORMER_KEPT).await
 }
 
 /// Removes the users' snapshots whose names begin so from the image with this id, which may be in the trash.
@@ -303,16 +303,16 @@ pub async fn remove_snapshots(pool: &Pool<Local>, id: &str, prefix: &str) -> Res
 }
 
 /// Removes a draft, if there is one of this name. EBUSY if it is open, or is its disk already.
-pub async fn discard(pool: &Pool<Local>, draft: &str) -> Result<(), Errno> {
-    let Some(id) = look_up(pool, draft).await?.listed else { return Ok(()) };
-    let target = look_up(pool, swap::target_of(draft).ok_or(Errno::EINVAL)?).await?;
+pub async fn discard(pool: &Pool<Local>, staging: &str) -> Result<(), Errno> {
+    let Some(id) = look_up(pool, staging).await?.listed else { return Ok(()) };
+    let target = look_up(pool, swap::target_of(staging).ok_or(Errno::EINVAL)?).await?;
     let watchers = unless_missing(pool.watchers(names::header(&id)).await)?.unwrap_or_default();
     if swap::is_live(&target, &id) || !watchers.is_empty() {
         return Err(Errno::EBUSY);
     }
 
     // It leaves the directory first, so that half a draft is never swapped in.
-    directory::trash_move_as(pool, draft, &id, draft, Duration::ZERO).await?;
+    directory::trash_move_as(pool, staging, &id, staging, Duration::ZERO).await?;
     purge(pool, &id).await
 }
 
@@ -325,14 +325,14 @@ pub(crate) async fn purge(pool: &Pool<Local>, id: &str) -> Result<(), Errno> {
 /// Ends a swap of this image that was broken off, and gives the names of its other drafts.
 pub async fn resume(pool: &Pool<Local>, name: &str, label: &str) -> Result<Vec<String>, Error> {
     let mut others = Vec::new();
-    for (draft, id) in directory::list(pool).await? {
-        if swap::target_of(&draft) != Some(name) {
+    for (staging, id) in directory::list(pool).await? {
+        if swap::target_of(&staging) != Some(name) {
             continue;
         }
         if swap::is_live(&look_up(pool, name).await?, &id) {
-            swap_names(pool, name, &draft, &id, label, FORMER_KEPT).await?;
+            swap_names(pool, name, &staging, &id, label, FORMER_KEPT).await?;
         } else {
-            others.push(draft);
+            others.push(staging);
         }
     }
     Ok(others)

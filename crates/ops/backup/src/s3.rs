@@ -11,7 +11,7 @@ use std::time::Duration;
 use url::{Position, Url};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
-const SIGNATURE_LIFE: Duration = Duration::from_secs(900);
+const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
 /// A request is repeated after each of these pauses, in seconds.
 const PAUSES: [u64; 5] = [0, 1, 2, 5, 10];
 /// One response has at most so many bytes.
@@ -81,7 +81,7 @@ impl Bucket {
         loop {
             let error = match self
                 .client
-                .ask(method, &url[Position::BeforePath..], headers, body.clone())
+                .request(method, &url[Position::BeforePath..], headers, body.clone())
                 .await
             {
                 Ok(answer) if answer.status < 300 || expected.contains(&answer.status) => return Ok(answer),
@@ -95,14 +95,14 @@ impl Bucket {
 
     pub async fn put(&self, path: &str, bytes: Bytes) -> anyhow::Result<()> {
         let key = format!("{}{path}", self.prefix);
-        let url = self.bucket.put_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFE);
+        let url = self.bucket.put_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFETIME);
         self.send("PUT", url, &[], bytes, &[]).await.map(drop)
     }
 
     pub async fn get(&self, path: &str, mut range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
         let (key, mut parts) = (format!("{}{path}", self.prefix), Vec::new());
         while !range.is_empty() {
-            let url = self.bucket.get_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFE);
+            let url = self.bucket.get_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFETIME);
             let length = PART_BYTES.min(range.end - range.start);
             let header = format!("bytes={}-{}", range.start, range.start + length - 1);
             let answer = self.send("GET", url, &[("range", &header)], Bytes::new(), &[404, 416]).await?;
@@ -128,7 +128,7 @@ impl Bucket {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
             action.with_prefix(format!("{}{folder}/", self.prefix));
             token.iter().for_each(|token| action.with_continuation_token(token.clone()));
-            let answer = self.send("GET", action.sign(SIGNATURE_LIFE), &[], Bytes::new(), &[]).await?;
+            let answer = self.send("GET", action.sign(SIGNATURE_LIFETIME), &[], Bytes::new(), &[]).await?;
             let page = ListObjectsV2::parse_response(str::from_utf8(&answer.body)?)?;
             let name = |key: &str| key.rsplit('/').next().unwrap_or(key).to_owned();
             all.extend(page.contents.iter().map(|file| (name(&file.key), file.size.unwrap_or(0))));
@@ -141,7 +141,7 @@ impl Bucket {
 
     pub async fn remove(&self, path: &str) -> anyhow::Result<()> {
         let key = format!("{}{path}", self.prefix);
-        let url = self.bucket.delete_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFE);
+        let url = self.bucket.delete_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFETIME);
         self.send("DELETE", url, &[], Bytes::new(), &[404]).await.map(drop)
     }
 }

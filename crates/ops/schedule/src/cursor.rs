@@ -55,7 +55,7 @@ mod tests {
         ) {
             let (calendar, zone) = (calendar.parse::<Calendar>().unwrap(), berlin());
             let start = at("2026-03-20T00:00Z");
-            let (mut cursor, mut now, mut latest, mut told) = (Cursor(start), start, start, 0);
+            let (mut cursor, mut now, mut latest, mut reported) = (Cursor(start), start, start, 0);
             for step in steps {
                 now = (now + step).max(latest - STEP_BACK_MAX);
                 latest = latest.max(now);
@@ -63,13 +63,13 @@ mod tests {
                 match cursor.advance(calendar, &zone, now) {
                     Some(Event::Due { at, missed }) => {
                         prop_assert!(before < at && at <= now);
-                        told += missed + 1;
+                        reported += missed + 1;
                     }
                     other => prop_assert_eq!(other, None),
                 }
             }
             let all = std::iter::successors(Some(start), |at| Some(calendar.next_after(*at, &zone)));
-            prop_assert_eq!(told, all.skip(1).take_while(|at| *at <= latest).count() as u64);
+            prop_assert_eq!(reported, all.skip(1).take_while(|at| *at <= latest).count() as u64);
         }
     }
 

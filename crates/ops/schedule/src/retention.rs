@@ -136,9 +136,9 @@ mod tests {
             times = retention.keep(&times, now, &zone);
         }
         let days = ["02-28T18", "03-29T18", "03-31T18", "04-01T18", "04-02T06", "04-02T12"];
-        let wanted =
+        let expected =
             days.map(|day| at(&format!("2026-{day}:00Z"))).into_iter().chain([at("2030-01-01T00:00Z")]);
-        assert_eq!(times, wanted.collect());
+        assert_eq!(times, expected.collect());
     }
 
     #[test]

@@ -119,7 +119,8 @@ pub struct Message {
 /// What was told, and what waits for its way.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
-    told: Vec<Problem>,
+    #[serde(rename = "told")]
+    notified: Vec<Problem>,
     /// Oldest first, each with the targets that lack it.
     outbox: Vec<(Message, BTreeSet<String>)>,
 }
@@ -151,7 +152,7 @@ struct Presence {
 pub struct Damper(BTreeMap<(String, String), Presence>);
 
 /// One look at the problems.
-pub struct Look<'a> {
+pub struct Observation<'a> {
     /// All that there are now.
     pub problems: &'a [Problem],
     /// The time since the last look.
@@ -165,51 +166,55 @@ pub struct Look<'a> {
 }
 
 impl Damper {
-    fn count(&mut self, look: &Look<'_>, told: &[Problem]) {
-        let present: BTreeSet<_> = look.problems.iter().map(Problem::key).collect();
+    fn count(&mut self, observation: &Observation<'_>, notified: &[Problem]) {
+        let present: BTreeSet<_> = observation.problems.iter().map(Problem::key).collect();
         for (key, presence) in &mut self.0 {
             match (present.contains(key), presence.gone_for.is_zero()) {
-                (true, true) => presence.lasted += look.elapsed,
+                (true, true) => presence.lasted += observation.elapsed,
                 (true, false) => presence.gone_for = Duration::ZERO,
-                (false, _) => presence.gone_for += look.elapsed.max(Duration::from_nanos(1)),
+                (false, _) => presence.gone_for += observation.elapsed.max(Duration::from_nanos(1)),
             }
         }
-        let told: BTreeSet<_> = told.iter().map(Problem::key).collect();
-        let forget_after = Duration::from_secs(look.damping.clear_after.secs().unsigned_abs());
-        self.0.retain(|key, presence| told.contains(key) || presence.gone_for < forget_after);
-        for key in present.iter().chain(&told) {
+        let notified: BTreeSet<_> = notified.iter().map(Problem::key).collect();
+        let forget_after = Duration::from_secs(observation.damping.clear_after.secs().unsigned_abs());
+        self.0.retain(|key, presence| notified.contains(key) || presence.gone_for < forget_after);
+        for key in present.iter().chain(&notified) {
             let gone_for = Duration::from_nanos((!present.contains(key)).into());
             self.0.entry(key.clone()).or_insert(Presence { gone_for, ..Presence::default() });
         }
     }
 
     /// Puts a message into the outbox, if one is due.
-    pub fn look(&mut self, ledger: &mut Ledger, look: Look<'_>) {
-        self.count(&look, &ledger.told);
-        ledger.outbox.iter_mut().for_each(|(_, targets)| targets.retain(|name| look.targets.contains(name)));
+    pub fn observe(&mut self, ledger: &mut Ledger, observation: Observation<'_>) {
+        self.count(&observation, &ledger.notified);
+        ledger
+            .outbox
+            .iter_mut()
+            .for_each(|(_, targets)| targets.retain(|name| observation.targets.contains(name)));
         ledger.outbox.retain(|(_, targets)| !targets.is_empty());
-        if look.targets.is_empty() {
+        if observation.targets.is_empty() {
             // The first target hears of all that is wrong then.
-            return ledger.told.clear();
+            return ledger.notified.clear();
         }
-        let [after, clear_after] = [look.damping.after, look.damping.clear_after]
+        let [after, clear_after] = [observation.damping.after, observation.damping.clear_after]
             .map(|span| Duration::from_secs(span.secs().unsigned_abs()));
         let follows = |p: &Problem| AFTER_OSD_DOWN.contains(&p.code.as_str());
-        let is_told =
-            |p: &Problem| ledger.told.iter().any(|old| old.key() == p.key() && old.is_error >= p.is_error);
-        let has_cause = look.problems.iter().chain(&ledger.told).any(|p| p.code == OSD_DOWN);
+        let is_notified = |p: &Problem| {
+            ledger.notified.iter().any(|old| old.key() == p.key() && old.is_error >= p.is_error)
+        };
+        let has_cause = observation.problems.iter().chain(&ledger.notified).any(|p| p.code == OSD_DOWN);
 
         // What has begun since goes along with the first that is due.
-        let mut problems = look.problems.to_vec();
-        problems.retain(|p| !(is_told(p) || has_cause && follows(p)));
+        let mut problems = observation.problems.to_vec();
+        problems.retain(|p| !(is_notified(p) || has_cause && follows(p)));
         if problems.iter().all(|p| self.0[&p.key()].lasted < after) {
             problems.clear();
         }
-        let is_recovering =
-            look.problems.iter().any(follows) && look.problems.iter().all(|p| p.code != OSD_DOWN);
+        let is_recovering = observation.problems.iter().any(follows)
+            && observation.problems.iter().all(|p| p.code != OSD_DOWN);
         let gone_for =
             |p: &Problem| self.0[&p.key()].gone_for * u32::from(!(is_recovering && p.code == OSD_DOWN));
-        let mut resolved = ledger.told.clone();
+        let mut resolved = ledger.notified.clone();
         resolved.retain(|p| gone_for(p) >= clear_after / 2);
         if resolved.iter().all(|p| gone_for(p) < clear_after) {
             resolved.clear();
@@ -217,13 +222,16 @@ impl Damper {
         if problems.is_empty() && resolved.is_empty() {
             return;
         }
-        ledger.told.retain(|old| problems.iter().chain(&resolved).all(|p| p.key() != old.key()));
-        ledger.told.extend(problems.iter().cloned());
+        ledger.notified.retain(|old| problems.iter().chain(&resolved).all(|p| p.key() != old.key()));
+        ledger.notified.extend(problems.iter().cloned());
         for problem in &resolved {
             self.0.remove(&problem.key());
         }
-        let (time, id) = look.stamp;
-        ledger.outbox.push((Message { id, time, problems, resolved, open: ledger.told.len() }, look.targets));
+        let (time, id) = observation.stamp;
+        ledger.outbox.push((
+            Message { id, time, problems, resolved, open: ledger.notified.len() },
+            observation.targets,
+        ));
         ledger.outbox.drain(..ledger.outbox.len().saturating_sub(OUTBOX_MAX));
     }
 }
@@ -256,9 +264,9 @@ mod tests {
                 now += 5;
                 let (elapsed, targets) = (Duration::from_secs(5), ["ops".to_owned()].into());
                 let stamp = (now, now.to_string());
-                damper.look(
+                damper.observe(
                     &mut ledger,
-                    Look { problems: &problems, elapsed, stamp, targets, damping: Damping::default() },
+                    Observation { problems: &problems, elapsed, stamp, targets, damping: Damping::default() },
                 );
                 while let Some(message) = ledger.next_for("ops").cloned() {
                     let signed = |sign, all: &[Problem]| {

@@ -59,9 +59,11 @@ fn wear_percent(report: &Value) -> Option<u64> {
 pub fn why_no_verdict(report: &Value, now: i64) -> Option<String> {
     if report.get("smart_status").is_none() {
         let messages = report["smartctl"]["messages"].as_array().into_iter().flatten();
-        let said = messages.filter_map(|message| message["string"].as_str()).next_back();
+        let last_message = messages.filter_map(|message| message["string"].as_str()).next_back();
         // Stock's OSDs put a failure of smartctl into `error`.
-        return Some(said.or(report["error"].as_str()).unwrap_or("smartctl gives no verdict").to_owned());
+        return Some(
+            last_message.or(report["error"].as_str()).unwrap_or("smartctl gives no verdict").to_owned(),
+        );
     }
 
     let made = report["local_time"]["time_t"].as_i64()?;
@@ -91,7 +93,8 @@ impl Device {
         if let Some(count) = ata_raw(report, 197).max(ata_raw(report, 198)).filter(|count| *count > 0) {
             self.faults.push(format!("{count} unreadable sectors"));
         }
-        let uncorrected = ["read", "write"].map(|way| scsi[way]["total_uncorrected_errors"].as_u64());
+        let uncorrected =
+            ["read", "write"].map(|direction| scsi[direction]["total_uncorrected_errors"].as_u64());
         let counts = [
             ("reallocated sectors", ata_raw(report, 5).or(report["scsi_grown_defect_list"].as_u64())),
             (

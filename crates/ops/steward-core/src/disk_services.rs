@@ -1,7 +1,7 @@
 //! [`DiskServiceWatch`]: notices a host whose `loligo-disks` is gone, by the heartbeat in its [`Report`].
 
 use crate::Check;
-use crate::disk_orders::{PREFIX, Report};
+use crate::disk_jobs::{PREFIX, Report};
 use crate::standby::Heartbeat;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ fn down(host: &str) -> Check {
 #[derive(Debug, Default)]
 pub struct DiskServiceWatch {
     /// Each host's last heartbeat, and when it was first seen.
-    seen: BTreeMap<String, (Heartbeat, Duration)>,
+    observed: BTreeMap<String, (Heartbeat, Duration)>,
     /// A line for each host whose heartbeat is overdue.
     pub checks: Vec<Check>,
 }
@@ -36,22 +36,22 @@ impl DiskServiceWatch {
     /// Goes on from the checks that the last leader has stored: those hosts stay down until they beat.
     pub fn resume(stored: &[Check]) -> DiskServiceWatch {
         let checks = stored.iter().filter(|check| check.code == DISK_SERVICE_DOWN).cloned().collect();
-        DiskServiceWatch { seen: BTreeMap::new(), checks }
+        DiskServiceWatch { observed: BTreeMap::new(), checks }
     }
 
     /// Takes one look, at a time of any monotonic clock. A host that has no OSD may have left the cluster,
     /// so only `osd_hosts` are expected.
-    pub fn look(&mut self, heartbeats: &BTreeMap<String, Heartbeat>, osd_hosts: &[&str], now: Duration) {
-        let seen_before = std::mem::take(&mut self.seen);
+    pub fn observe(&mut self, heartbeats: &BTreeMap<String, Heartbeat>, osd_hosts: &[&str], now: Duration) {
+        let seen_before = std::mem::take(&mut self.observed);
         let checks_before = std::mem::take(&mut self.checks);
         for (host, beat) in heartbeats.iter().filter(|(host, _)| osd_hosts.contains(&host.as_str())) {
             let (last, since) = seen_before.get(host).copied().unwrap_or((*beat, now));
             if last != *beat {
-                self.seen.insert(host.clone(), (*beat, now));
+                self.observed.insert(host.clone(), (*beat, now));
                 continue;
             }
 
-            self.seen.insert(host.clone(), (last, since));
+            self.observed.insert(host.clone(), (last, since));
             let check = down(host);
             if beat.is_overdue(now.saturating_sub(since)) || checks_before.contains(&check) {
                 self.checks.push(check);
@@ -63,7 +63,7 @@ impl DiskServiceWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk_orders::report_key;
+    use crate::disk_jobs::report_key;
 
     fn minutes(count: u64) -> Duration {
         Duration::from_secs(60 * count)
@@ -83,26 +83,26 @@ mod tests {
     fn a_service_is_down_from_its_fourth_missed_heartbeat_until_its_next() {
         let hosts = ["a", "old"];
         let mut watch = DiskServiceWatch::default();
-        watch.look(&beat_of_a(7), &hosts, minutes(10));
-        watch.look(&beat_of_a(7), &hosts, minutes(13));
+        watch.observe(&beat_of_a(7), &hosts, minutes(10));
+        watch.observe(&beat_of_a(7), &hosts, minutes(13));
         assert_eq!(watch.checks, []);
 
-        watch.look(&beat_of_a(7), &hosts, minutes(14));
+        watch.observe(&beat_of_a(7), &hosts, minutes(14));
         assert_eq!(watch.checks, [down("a")]);
 
         let mut successor = DiskServiceWatch::resume(&watch.checks);
-        successor.look(&beat_of_a(7), &hosts, minutes(0));
+        successor.observe(&beat_of_a(7), &hosts, minutes(0));
         assert_eq!(successor.checks, [down("a")]);
 
-        successor.look(&beat_of_a(8), &hosts, minutes(1));
+        successor.observe(&beat_of_a(8), &hosts, minutes(1));
         assert_eq!(successor.checks, []);
     }
 
     #[test]
     fn a_host_without_osds_is_not_missed() {
         let mut watch = DiskServiceWatch::default();
-        watch.look(&beat_of_a(7), &["a"], minutes(0));
-        watch.look(&beat_of_a(7), &["b"], minutes(60));
+        watch.observe(&beat_of_a(7), &["a"], minutes(0));
+        watch.observe(&beat_of_a(7), &["b"], minutes(60));
         assert_eq!(watch.checks, []);
     }
 }

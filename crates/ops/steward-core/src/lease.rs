@@ -21,21 +21,21 @@ pub struct Lease {
 #[derive(Debug, Default)]
 pub struct Election {
     /// The lease as it was last read, and since when it is so.
-    seen: Option<(Lease, Duration)>,
+    observed: Option<(Lease, Duration)>,
 }
 
 impl Election {
     /// True if this steward may write now. `now` is monotonic.
     pub fn may_lead(&mut self, name: &str, lease: Option<&Lease>, now: Duration, timeout: Duration) -> bool {
         let Some(lease) = lease.filter(|lease| lease.holder != name) else { return true };
-        let since = self.seen.take().filter(|(old, _)| old == lease).map_or(now, |(_, since)| since);
-        self.seen = Some((lease.clone(), since));
+        let since = self.observed.take().filter(|(old, _)| old == lease).map_or(now, |(_, since)| since);
+        self.observed = Some((lease.clone(), since));
         now.saturating_sub(since) >= timeout
     }
 
     /// The monitors did not answer, so the leader could not write either.
     pub fn forget(&mut self) {
-        self.seen = None;
+        self.observed = None;
     }
 }
 

@@ -9,7 +9,7 @@
 pub mod alerts;
 mod described;
 pub mod devices;
-pub mod disk_orders;
+pub mod disk_jobs;
 pub mod disk_services;
 pub mod expiry;
 pub mod fs_schedules;

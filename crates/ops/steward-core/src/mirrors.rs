@@ -44,7 +44,7 @@ impl MirrorWatch {
 
     /// Takes one look. A user that is not named for a monitor may be left from a former host, so it counts
     /// only while no mirror daemon runs at all.
-    pub fn look(&mut self, users: &BTreeSet<String>, running: &BTreeSet<String>, monitors: &[&str]) {
+    pub fn observe(&mut self, users: &BTreeSet<String>, running: &BTreeSet<String>, monitors: &[&str]) {
         let is_expected = |name: &&String| running.is_empty() || monitors.contains(&name.as_str());
         let missing: BTreeSet<String> = users.difference(running).filter(is_expected).cloned().collect();
 
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn look(watch: &mut MirrorWatch, ids: &[&str]) -> Vec<String> {
+    fn observe(watch: &mut MirrorWatch, ids: &[&str]) -> Vec<String> {
         let entities =
             ["client.admin", "client.rbd-mirror-peer", "client.rbd-mirror.a", "client.rbd-mirror.old"];
         let auth = json!({"auth_dump": entities.map(|entity| json!({"entity": entity}))});
@@ -69,28 +69,28 @@ mod tests {
         }
         let service_map = json!({"services": {"rbd-mirror": {"daemons": daemons}}});
 
-        watch.look(&users(&auth), &running(&service_map), &["a", "b"]);
+        watch.observe(&users(&auth), &running(&service_map), &["a", "b"]);
         watch.checks.iter().map(|check| check.message.clone()).collect()
     }
 
     #[test]
     fn a_daemon_is_down_when_two_looks_miss_it() {
         let mut watch = MirrorWatch::default();
-        assert!(look(&mut watch, &["other"]).is_empty());
-        assert_eq!(look(&mut watch, &["other"]), ["rbd-mirror.a does not run"]);
+        assert!(observe(&mut watch, &["other"]).is_empty());
+        assert_eq!(observe(&mut watch, &["other"]), ["rbd-mirror.a does not run"]);
 
         let mut successor = MirrorWatch::resume(&watch.checks);
-        assert_eq!(look(&mut successor, &["other"]), ["rbd-mirror.a does not run"]);
-        assert!(look(&mut successor, &["rbd-mirror.a"]).is_empty());
+        assert_eq!(observe(&mut successor, &["other"]), ["rbd-mirror.a does not run"]);
+        assert!(observe(&mut successor, &["rbd-mirror.a"]).is_empty());
     }
 
     #[test]
     fn a_user_of_no_monitor_counts_only_while_no_daemon_runs() {
         let mut watch = MirrorWatch::default();
-        look(&mut watch, &["a"]);
-        assert!(look(&mut watch, &["a"]).is_empty());
+        observe(&mut watch, &["a"]);
+        assert!(observe(&mut watch, &["a"]).is_empty());
 
-        look(&mut watch, &[]);
-        assert_eq!(look(&mut watch, &[]), ["rbd-mirror.a does not run", "rbd-mirror.old does not run"]);
+        observe(&mut watch, &[]);
+        assert_eq!(observe(&mut watch, &[]), ["rbd-mirror.a does not run", "rbd-mirror.old does not run"]);
     }
 }

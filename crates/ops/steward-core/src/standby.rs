@@ -33,7 +33,7 @@ impl Heartbeat {
 #[derive(Debug, Default)]
 pub struct StandbyWatch {
     /// Each steward's last heartbeat, and for how long that has not changed.
-    seen: BTreeMap<String, (Heartbeat, Duration)>,
+    observed: BTreeMap<String, (Heartbeat, Duration)>,
 }
 
 fn heartbeat(stored: &BTreeMap<String, String>, name: &str) -> Option<Heartbeat> {
@@ -48,18 +48,18 @@ impl StandbyWatch {
             Some((name.to_owned(), (heartbeat(stored, name)?, Duration::MAX)))
         };
         let down = checks.iter().filter(|check| check.code == STANDBY_DOWN);
-        StandbyWatch { seen: down.filter_map(silent).collect() }
+        StandbyWatch { observed: down.filter_map(silent).collect() }
     }
 
     /// One round, `elapsed` after the last. `others` are the monitors but the leader's own. One that has
     /// never had a steward is not expected to have one.
-    pub fn look(
+    pub fn observe(
         &mut self,
         stored: &BTreeMap<String, String>,
         others: &[&str],
         elapsed: Duration,
     ) -> Vec<Check> {
-        let before = std::mem::take(&mut self.seen);
+        let before = std::mem::take(&mut self.observed);
         let mut checks = Vec::new();
         for name in others {
             let Some(beat) = heartbeat(stored, name) else { continue };
@@ -67,7 +67,7 @@ impl StandbyWatch {
                 Some((last, silence)) if *last == beat => silence.saturating_add(elapsed),
                 _ => Duration::ZERO,
             };
-            self.seen.insert((*name).to_owned(), (beat, silence));
+            self.observed.insert((*name).to_owned(), (beat, silence));
 
             if beat.is_overdue(silence) {
                 checks.push(Check::warning(STANDBY_DOWN, format!("steward.{name} does not run")));
@@ -92,21 +92,21 @@ mod tests {
     fn a_steward_is_down_from_its_fourth_missed_heartbeat_until_its_next() {
         let mut watch = StandbyWatch::default();
         for _ in 0..4 {
-            assert!(watch.look(&beat_of_b(7), &["b", "c"], MINUTE).is_empty());
+            assert!(watch.observe(&beat_of_b(7), &["b", "c"], MINUTE).is_empty());
         }
-        let checks = watch.look(&beat_of_b(7), &["b", "c"], MINUTE);
+        let checks = watch.observe(&beat_of_b(7), &["b", "c"], MINUTE);
         assert_eq!(checks, [Check::warning(STANDBY_DOWN, "steward.b does not run")]);
 
         let mut successor = StandbyWatch::resume(&checks, &beat_of_b(7));
-        assert_eq!(successor.look(&beat_of_b(7), &["b"], MINUTE), checks);
+        assert_eq!(successor.observe(&beat_of_b(7), &["b"], MINUTE), checks);
         // Its clock may have been set back.
-        assert!(successor.look(&beat_of_b(1), &["b"], MINUTE).is_empty());
+        assert!(successor.observe(&beat_of_b(1), &["b"], MINUTE).is_empty());
     }
 
     #[test]
     fn the_steward_of_a_removed_monitor_is_not_missed() {
         let mut watch = StandbyWatch::default();
-        watch.look(&beat_of_b(7), &["b"], MINUTE);
-        assert!(watch.look(&beat_of_b(7), &["c"], MINUTE * 60).is_empty());
+        watch.observe(&beat_of_b(7), &["b"], MINUTE);
+        assert!(watch.observe(&beat_of_b(7), &["c"], MINUTE * 60).is_empty());
     }
 }

@@ -89,8 +89,8 @@ async fn images_in(cluster: &Cluster, pool_name: &str) -> anyhow::Result<BTreeMa
     let pool = pool(&cluster.rados, pool_name).await?;
     let mut images = directory::list(&pool).await?;
 
-    for (draft, id) in images.clone() {
-        if let Some(disk) = backup_core::swap::target_of(&draft)
+    for (staging, id) in images.clone() {
+        if let Some(disk) = backup_core::swap::target_of(&staging)
             && directory::id_of(&pool, disk).await.as_ref() == Ok(&id)
         {
             images.insert(disk.to_owned(), id);
@@ -141,7 +141,7 @@ async fn compare_size(
     }))
 }
 
-async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
+async fn find_mismatches(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
     let inventory = api.inventory().await?;
     let mut images = BTreeMap::new();
     for name in &inventory.pools {
@@ -150,12 +150,12 @@ async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>>
     let is_there = |disk: &Disk| {
         images.get(&disk.pool).map(|all| all.contains_key(&disk.image)).filter(|_| disk.cluster.is_none())
     };
-    let place = |disk: &Disk| format!("{}/{}", disk.pool, disk.image);
+    let image_spec = |disk: &Disk| format!("{}/{}", disk.pool, disk.image);
     let mut findings = BTreeSet::new();
     let mut lacking = |all: &[Resource], mended: &str, finding: fn(String, String) -> Finding| {
         for resource in all.iter().filter(|resource| resource.is_settled && resource.status != mended) {
             let missing = resource.disks.iter().filter(|disk| is_there(disk) == Some(false));
-            findings.extend(missing.map(|disk| finding(resource.id.clone(), place(disk))));
+            findings.extend(missing.map(|disk| finding(resource.id.clone(), image_spec(disk))));
         }
     };
     lacking(&inventory.servers, "error", Finding::Server);
@@ -170,7 +170,7 @@ async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>>
             None => continue,
         };
         let missing = disk.snapshots.iter().filter(|id| !names.contains(&format!("snapshot-{id}")));
-        findings.extend(missing.map(|id| Finding::Snapshot(id.clone(), place(disk))));
+        findings.extend(missing.map(|id| Finding::Snapshot(id.clone(), image_spec(disk))));
     }
     for volume in &inventory.volumes {
         for disk in volume.disks.iter().filter(|disk| is_there(disk) == Some(true)) {
@@ -190,7 +190,7 @@ async fn look(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>>
 
 /// What two looks agree on. The cloud goes on working, so one look alone could catch a thing half made.
 pub async fn findings(cluster: &Cluster, api: &Api) -> anyhow::Result<BTreeSet<Finding>> {
-    Ok(&look(cluster, api).await? & &look(cluster, api).await?)
+    Ok(&find_mismatches(cluster, api).await? & &find_mismatches(cluster, api).await?)
 }
 
 /// No mend destroys data.

@@ -4,7 +4,7 @@ use crate::Cluster;
 use anyhow::{Context, anyhow};
 use cloud_api::IdOf;
 use cloud_api::volume::views::Volume;
-use cloud_client::{Api, Auth, Call, Login, Microversion, connect};
+use cloud_client::{Api, Auth, Call, Microversion, Openrc, connect};
 use serde_json::Value;
 use std::path::Path;
 use std::rc::Rc;
@@ -56,19 +56,19 @@ pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Waits until a resource has the status `wanted`, in lower case. An error status ends the wait.
+/// Waits until a resource has the status `expected`, in lower case. An error status ends the wait.
 pub async fn await_status<R: cloud_client::Resource>(
     api: &Api,
     id: &IdOf<R>,
     status_of: fn(&R) -> &str,
-    wanted: &str,
+    expected: &str,
 ) -> anyhow::Result<R> {
     let began = Instant::now();
     let show = api.show(id);
     loop {
         let shown = show.read(show.send().await?)?;
         let status = status_of(&shown).to_lowercase();
-        if status == wanted {
+        if status == expected {
             return Ok(shown);
         }
 
@@ -83,7 +83,7 @@ pub async fn await_status<R: cloud_client::Resource>(
 /// `loligo cloud records-key` prints.
 pub async fn join_cloud(cluster: &Cluster, openrc: &Path, records_key: &str) -> anyhow::Result<()> {
     const NAME: &str = "loligo-steward";
-    let login = Login::read(openrc)?;
+    let login = Openrc::read(openrc)?;
     let api = login.open().await?;
     let old = cluster.settings().await?.0.cloud;
 

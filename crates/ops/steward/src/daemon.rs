@@ -2,9 +2,9 @@
 
 use crate::cloud::{items, text};
 use crate::cluster::{Changes, Cluster, ClusterArgs, read, to_json};
-use crate::courier::{Courier, stamp};
 use crate::disk_health;
 use crate::jobs::{self, Run, Running};
+use crate::notifier::{Notifier, stamp};
 use crate::probes::Probes;
 use crate::quorum::QuorumWatch;
 use anyhow::Context;
@@ -17,12 +17,12 @@ use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::time::Duration;
-use steward_core::alerts::{self, Damper, Look};
+use steward_core::alerts::{self, Damper, Observation};
 use steward_core::devices::UNWATCHED;
 use steward_core::disk_services::{self, DiskServiceWatch};
 use steward_core::mirrors::{self, MirrorWatch};
 use steward_core::standby::{Heartbeat, StandbyWatch};
-use steward_core::{Check, Election, Lease, Outcome, Runs, Settings, State, disk_orders, keys};
+use steward_core::{Check, Election, Lease, Outcome, Runs, Settings, State, disk_jobs, keys};
 use tokio::task::{JoinHandle, spawn_local};
 
 /// In rounds: the leader renews its lease, and another takes a lease over that stands still.
@@ -65,7 +65,7 @@ struct Leadership {
     /// It is ahead of the stored state only by what has really happened: runs' ends, and deliveries.
     state: State,
     damper: Damper,
-    courier: Courier,
+    notifier: Notifier,
     jobs: BTreeMap<String, Running>,
     probing: Option<JoinHandle<(Probes, Vec<Check>)>>,
     probed: Vec<Check>,
@@ -81,7 +81,7 @@ struct Leadership {
 
 struct Steward {
     args: Args,
-    way: ClusterArgs,
+    cluster_args: ClusterArgs,
     interval: Duration,
     election: Election,
     leadership: Option<Leadership>,
@@ -130,7 +130,7 @@ impl Leadership {
         }
     }
 
-    async fn look_for_mirrors(&mut self, cluster: &Cluster, monitors: &[&str]) -> anyhow::Result<()> {
+    async fn check_mirrors(&mut self, cluster: &Cluster, monitors: &[&str]) -> anyhow::Result<()> {
         let users = mirrors::users(&cluster.json(json!({"prefix": "auth ls"})).await?);
         if users.is_empty() {
             self.mirrors = MirrorWatch::default();
@@ -138,12 +138,12 @@ impl Leadership {
         }
 
         let running = mirrors::running(&cluster.json(json!({"prefix": "service dump"})).await?);
-        self.mirrors.look(&users, &running, monitors);
+        self.mirrors.observe(&users, &running, monitors);
         Ok(())
     }
 
     async fn look_for_disk_services(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
-        let heartbeats = disk_services::heartbeats(&cluster.keys(disk_orders::PREFIX).await?);
+        let heartbeats = disk_services::heartbeats(&cluster.keys(disk_jobs::PREFIX).await?);
         if heartbeats.is_empty() {
             self.disk_services = DiskServiceWatch::default();
             return Ok(());
@@ -151,7 +151,7 @@ impl Leadership {
 
         let osds = cluster.json(json!({"prefix": "osd metadata"})).await?;
         let osd_hosts: Vec<&str> = items(&osds).iter().map(|osd| text(&osd["hostname"])).collect();
-        self.disk_services.look(&heartbeats, &osd_hosts, System::mono());
+        self.disk_services.observe(&heartbeats, &osd_hosts, System::mono());
         Ok(())
     }
 
@@ -186,7 +186,8 @@ fn begin_runs(
 ) -> (Vec<(String, i64)>, Vec<Check>) {
     let (now, mut begun, mut checks) = (backup::now(), Vec::new(), Vec::new());
     state.runs.retain(|name, runs| runs.running.is_some() || settings.schedules.contains_key(name));
-    let mut room = JOBS_MAX.saturating_sub(state.runs.values().filter(|runs| runs.running.is_some()).count());
+    let mut free_slots =
+        JOBS_MAX.saturating_sub(state.runs.values().filter(|runs| runs.running.is_some()).count());
     for (name, schedule) in &settings.schedules {
         let zone = jobs::zone(schedule).unwrap_or_else(|e| {
             checks.push(Check::warning("STEWARD_SETTINGS", format!("{name} runs by UTC: {e:#}")));
@@ -194,10 +195,10 @@ fn begin_runs(
         });
         let (runs, request) =
             (state.runs.entry(name.clone()).or_insert(Runs::new(now)), format!("{}{name}", keys::RUN));
-        if room > 0
+        if free_slots > 0
             && let Some(at) = runs.begin(schedule, &zone, now, stored.get(&request).map(String::as_str))
         {
-            room -= 1;
+            free_slots -= 1;
             changes.extend(stored.contains_key(&request).then_some((request, None)));
             begun.push((name.clone(), at));
         }
@@ -233,22 +234,24 @@ impl Steward {
         leader.end_scrape().await;
         if System::mono() >= leader.next_daemon_look {
             leader.next_daemon_look = System::mono() + self.interval * DAEMON_LOOK;
-            if let Err(e) = leader.look_for_mirrors(cluster, monitors).await {
+            if let Err(e) = leader.check_mirrors(cluster, monitors).await {
                 tracing::warn!("the mirror daemons are not checked: {e:#}");
             }
             if let Err(e) = leader.look_for_disk_services(cluster).await {
                 tracing::warn!("the hosts' disk services are not checked: {e:#}");
             }
         }
-        leader.courier.collect(&mut leader.state.ledger).await;
+        leader.notifier.collect(&mut leader.state.ledger).await;
         let mut lines = leader.end_runs();
 
         // If the write fails unanswered, it may have been made. What it begins then counts as interrupted.
         let (state, mut changes) = (&mut leader.state, Changes::new());
         let missed_before: Vec<Check> = state.checks.clone();
         let (begun, mut checks) = begin_runs(state, settings, stored, &mut changes);
-        let is_news = |check: &&Check| check.code == "SCHEDULE_MISSED" && !missed_before.contains(check);
-        lines.extend(checks.iter().filter(is_news).map(|check| format!("schedule {}", check.message)));
+        let is_newly_missed =
+            |check: &&Check| check.code == "SCHEDULE_MISSED" && !missed_before.contains(check);
+        lines
+            .extend(checks.iter().filter(is_newly_missed).map(|check| format!("schedule {}", check.message)));
         checks.extend(leader.probed.iter().chain(&leader.unwatched).chain(&leader.mirrors.checks).cloned());
         checks.extend(
             settings
@@ -257,14 +260,15 @@ impl Steward {
                 .map(|(key, why)| Check::warning("STEWARD_SETTINGS", format!("{key}: {why}"))),
         );
         let others: Vec<&str> = monitors.iter().copied().filter(|name| *name != self.args.id).collect();
-        checks.extend(leader.standbys.look(stored, &others, elapsed));
+        checks.extend(leader.standbys.observe(stored, &others, elapsed));
         checks.extend(leader.disk_services.checks.iter().cloned());
-        checks.extend(leader.courier.checks(&settings.notify));
+        checks.extend(leader.notifier.checks(&settings.notify));
         state.checks = bounded(checks);
         let (targets, damping) = (settings.notify.keys().cloned().collect(), settings.damping);
-        leader
-            .damper
-            .look(&mut state.ledger, Look { problems: &problems, elapsed, stamp: stamp(), targets, damping });
+        leader.damper.observe(
+            &mut state.ledger,
+            Observation { problems: &problems, elapsed, stamp: stamp(), targets, damping },
+        );
         let is_requested = stored.contains_key(keys::SCRAPE);
         let is_idle = leader.scraping.is_none();
         let scrapes = is_idle && (is_requested || (backup::now() - state.scraped).abs() >= SCRAPE_SECONDS);
@@ -289,7 +293,7 @@ impl Steward {
         }
 
         lines.extend(is_new.then(|| format!("the steward {} leads", self.args.id)));
-        leader.courier.dispatch(
+        leader.notifier.dispatch(
             &leader.state.ledger,
             &settings.notify,
             &cluster.fsid(),
@@ -297,7 +301,7 @@ impl Steward {
         );
         for (name, at) in begun {
             let run = Run { name: name.clone(), at, settings: settings.clone(), dir: self.args.dir.clone() };
-            leader.jobs.insert(name, Running::start(self.way.clone(), run)?);
+            leader.jobs.insert(name, Running::start(self.cluster_args.clone(), run)?);
         }
         if scrapes {
             leader.scraping = Some(spawn_local(disk_health::scrape(cluster.clone(), is_requested)));
@@ -355,13 +359,13 @@ impl Steward {
 }
 
 /// Runs until it is stopped. A kill spoils nothing either: a run under way counts as interrupted.
-pub async fn run(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
-    let logging = way.conf()?;
+pub async fn run(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()> {
+    let logging = cluster_args.conf()?;
     logging.set("log_file", "")?;
     let mut service = Service::start(&logging.config(), args.log_file.as_deref(), args.pid_file.as_deref())?;
 
     tokio::select! {
-        failure = run_rounds(way, args) => failure,
+        failure = run_rounds(cluster_args, args) => failure,
         () = service.stopped() => {
             tracing::info!("the steward stops");
             Ok(())
@@ -369,7 +373,7 @@ pub async fn run(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
     }
 }
 
-async fn run_rounds(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
+async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -382,7 +386,7 @@ async fn run_rounds(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
         (Duration::from_secs(args.interval.secs().unsigned_abs()), QuorumWatch::load(&args.dir));
     let mut steward = Steward {
         args,
-        way,
+        cluster_args,
         interval,
         election: Election::default(),
         leadership: None,
@@ -395,7 +399,7 @@ async fn run_rounds(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
         let read = async {
             let cluster = match session.take() {
                 Some(cluster) => cluster,
-                None => steward.way.connect().await?,
+                None => steward.cluster_args.connect().await?,
             };
             cluster.keys(keys::PREFIX).await.map(|stored| (cluster, stored))
         };
@@ -409,7 +413,7 @@ async fn run_rounds(way: ClusterArgs, args: Args) -> anyhow::Result<()> {
             }
             Err(_) => steward.election.forget(),
         }
-        steward.quorum.look(&steward.args.id, had_quorum, elapsed, interval * RETRY).await;
+        steward.quorum.observe(&steward.args.id, had_quorum, elapsed, interval * RETRY).await;
         tokio::time::sleep(interval).await;
     }
 }

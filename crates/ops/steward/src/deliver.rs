@@ -22,7 +22,7 @@ fn advice(problem: &Problem) -> &'static str {
 
 fn subject(fsid: &str, message: &Message) -> String {
     let worst = message.problems.iter().rev().max_by_key(|problem| problem.is_error);
-    let (word, first, count) = match worst {
+    let (label, first, count) = match worst {
         Some(problem) => {
             (if problem.is_error { "Error" } else { "Warning" }, Some(problem), message.problems.len())
         }
@@ -34,7 +34,7 @@ fn subject(fsid: &str, message: &Message) -> String {
     };
     let more = if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
     let text = first.map_or(String::new(), |problem| problem.text.replace(char::is_control, " "));
-    format!("[loligo {fsid:.8}] {word}: {text:.100}{more}")
+    format!("[loligo {fsid:.8}] {label}: {text:.100}{more}")
 }
 
 fn body(fsid: &str, message: &Message) -> String {
@@ -91,7 +91,7 @@ async fn post(target: &Target, url: &Url, fsid: &str, message: &Message) -> anyh
     headers.extend(login.as_deref().map(|login| ("authorization", login)));
     let client = http::Client::foreign(url, target.ca.as_deref(), TIMEOUT)?;
     let answer = client
-        .ask("POST", &url[Position::BeforePath..Position::AfterQuery], &headers, body.to_string().into())
+        .request("POST", &url[Position::BeforePath..Position::AfterQuery], &headers, body.to_string().into())
         .await?;
     ensure!((200..300).contains(&answer.status), "it answers {}", answer.status);
     Ok(())

@@ -5,7 +5,7 @@ use crate::cloud::items;
 use crate::cluster::{Changes, read, to_json};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use monc::{Login, Teller};
+use monc::{Login, TellClient};
 use rados::Rados;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -48,15 +48,15 @@ pub async fn scrape(cluster: Cluster, is_requested: bool) -> anyhow::Result<Vec<
 
     let login =
         Login::configured(&cluster.conf.config(), cluster.conf.name.clone(), cluster.conf.login_key()?.0)?;
-    let teller = Teller::login(login, Rc::new(runtime::System)).await?;
-    let ask = async |(id, osd): (&&str, &Option<OsdId>)| {
+    let client = TellClient::login(login, Rc::new(runtime::System)).await?;
+    let request = async |(id, osd): (&&str, &Option<OsdId>)| {
         let command = json!({"prefix": "smart", "devid": id, "format": "json"}).to_string();
-        let answer = timeout(TIMEOUT, teller.osd((*osd)?, command, Bytes::new())).await.ok()?;
+        let answer = timeout(TIMEOUT, client.osd((*osd)?, command, Bytes::new())).await.ok()?;
         let report = serde_json::from_slice::<Map<String, Value>>(&answer.outbl).ok()?.remove(*id)?;
         Some((id.to_string(), (*osd)?, report))
     };
     let mut unwatched = Vec::new();
-    let mut reports = stream::iter(&users).map(ask).buffer_unordered(AT_ONCE);
+    let mut reports = stream::iter(&users).map(request).buffer_unordered(AT_ONCE);
     while let Some(report) = reports.next().await {
         let Some((id, osd, report)) = report else { continue };
         match devices::why_no_verdict(&report, backup::now()) {

@@ -54,12 +54,12 @@ pub struct Probes {
 }
 
 impl Probes {
-    async fn ask_cloud(&mut self, link: &CloudLink) -> anyhow::Result<Vec<Check>> {
+    async fn query_cloud(&mut self, link: &CloudLink) -> anyhow::Result<Vec<Check>> {
         let api = match self.session.take().filter(|(old, _)| old == link) {
             Some((_, api)) => api,
             None => cloud::log_in(Some(link)).await?,
         };
-        let ask = async {
+        let request = async {
             let health = api.health().await?;
             let own = if link.ca.is_some() {
                 Some(tls::expiry(TcpStream::connect(api.server()).await?).await?)
@@ -71,17 +71,17 @@ impl Probes {
                 health.checks.iter().map(|check| Check::warning(check.code.as_str(), check.message.as_str()));
             anyhow::Ok(checks.chain(end.and_then(|end| expiring("cloud", end))).collect())
         };
-        let checks = timeout(TIMEOUT, ask).await.context("it does not answer")??;
+        let checks = timeout(TIMEOUT, request).await.context("it does not answer")??;
         self.session = Some((link.clone(), api));
         Ok(checks)
     }
 
     async fn cloud(&mut self, link: &CloudLink, before: &[Check]) -> Vec<Check> {
         // The node of the session may be the one that has failed.
-        let first = if self.session.is_some() { self.ask_cloud(link).await.ok() } else { None };
+        let first = if self.session.is_some() { self.query_cloud(link).await.ok() } else { None };
         let failure = match first {
             Some(checks) => return checks,
-            None => match self.ask_cloud(link).await {
+            None => match self.query_cloud(link).await {
                 Ok(checks) => return checks,
                 Err(e) => Check::error("CLOUD_DOWN", format!("the cloud's API is down: {e:#}")),
             },

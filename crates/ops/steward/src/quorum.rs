@@ -2,14 +2,14 @@
 //! steward keeps what it needs in a file of its own.
 
 use crate::cloud::{items, text};
-use crate::courier::{Courier, stamp};
+use crate::notifier::{Notifier, stamp};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use steward_core::alerts::{Damper, Ledger, Look, Problem};
+use steward_core::alerts::{Damper, Ledger, Observation, Problem};
 use steward_core::{Damping, Settings, Target};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -32,7 +32,7 @@ pub struct QuorumWatch {
     saved: Saved,
     on_disk: Saved,
     damper: Damper,
-    courier: Courier,
+    notifier: Notifier,
 }
 
 impl QuorumWatch {
@@ -45,7 +45,7 @@ impl QuorumWatch {
             on_disk: saved.clone(),
             saved,
             damper: Damper::default(),
-            courier: Courier::default(),
+            notifier: Notifier::default(),
         }
     }
 
@@ -88,19 +88,25 @@ impl QuorumWatch {
     }
 
     /// One round of the steward named `own`.
-    pub async fn look(&mut self, own: &str, has_quorum: bool, elapsed: Duration, pause: Duration) {
+    pub async fn observe(&mut self, own: &str, has_quorum: bool, elapsed: Duration, pause: Duration) {
         let problems = Vec::from_iter(if has_quorum { None } else { self.problem(own).await });
         let Saved { fsid, targets, damping, ledger, .. } = &mut self.saved;
-        self.courier.collect(ledger).await;
+        self.notifier.collect(ledger).await;
         let names = targets.keys().cloned().collect();
         // Another steward's turn to tell is no all-clear.
         if has_quorum || !problems.is_empty() {
-            self.damper.look(
+            self.damper.observe(
                 ledger,
-                Look { problems: &problems, elapsed, stamp: stamp(), targets: names, damping: *damping },
+                Observation {
+                    problems: &problems,
+                    elapsed,
+                    stamp: stamp(),
+                    targets: names,
+                    damping: *damping,
+                },
             );
         }
-        self.courier.dispatch(ledger, targets, fsid, pause);
+        self.notifier.dispatch(ledger, targets, fsid, pause);
         if self.saved != self.on_disk {
             match runtime::write_secret(&self.file, &crate::cluster::to_json(&self.saved)) {
                 Ok(()) => self.on_disk = self.saved.clone(),

@@ -26,7 +26,7 @@ pub const CLASS: Class = Class {
 struct Comparison {
     mode: u8,
     op: u8,
-    wanted: BTreeMap<Bytes, Bytes>,
+    expected: BTreeMap<Bytes, Bytes>,
     /// Stands for stored values that are absent.
     default: Option<Bytes>,
 }
@@ -35,12 +35,12 @@ impl Comparison {
     fn new(input: &Bytes, has_default: bool) -> Result<Comparison, ClsError> {
         let (_, mut d) = Decoder::new(input).open("cls_cmpomap_op", 1)?;
         let (mode, op) = (d.u8()?, d.u8()?);
-        let mut wanted = BTreeMap::new();
+        let mut expected = BTreeMap::new();
         for (key, value) in d.get::<Vec<(Bytes, Bytes)>>()? {
             // Of a key that is there twice the first counts.
-            wanted.entry(key).or_insert(value);
+            expected.entry(key).or_insert(value);
         }
-        Ok(Comparison { mode, op, wanted, default: if has_default { d.get()? } else { None } })
+        Ok(Comparison { mode, op, expected, default: if has_default { d.get()? } else { None } })
     }
 
     /// `EINVAL` for a comparison that is none, `EIO` for a stored value that is no number.
@@ -69,7 +69,7 @@ impl Comparison {
     }
 
     fn stored(&self, ctx: &mut dyn ClsContext) -> Result<BTreeMap<Bytes, Bytes>, ClsError> {
-        let keys: Vec<Bytes> = self.wanted.keys().cloned().collect();
+        let keys: Vec<Bytes> = self.expected.keys().cloned().collect();
         Ok(ctx.omap_get_vals_by_keys(&keys)?.into_iter().collect())
     }
 }
@@ -84,7 +84,7 @@ fn text_order(a: &[u8], b: &[u8]) -> Ordering {
 fn cmp_vals(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let c = Comparison::new(input, true)?;
     let stored = c.stored(ctx)?;
-    for (key, given) in &c.wanted {
+    for (key, given) in &c.expected {
         let value = stored.get(key).or(c.default.as_ref()).ok_or(Errno::ECANCELED)?;
         if !c.holds(given, value)? {
             return Err(Errno::ECANCELED.into());
@@ -98,7 +98,7 @@ fn cmp_set_vals(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let c = Comparison::new(input, true)?;
     let stored = c.stored(ctx)?;
     let mut changed = Vec::new();
-    for (key, given) in &c.wanted {
+    for (key, given) in &c.expected {
         let Some(value) = stored.get(key).or(c.default.as_ref()) else { continue };
         if holds_or_damaged(&c, given, value)? {
             changed.push((key.clone(), given.clone()));
@@ -114,7 +114,7 @@ fn cmp_set_vals(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 fn cmp_rm_keys(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let c = Comparison::new(input, false)?;
     for (key, value) in c.stored(ctx)? {
-        if holds_or_damaged(&c, &c.wanted[&key], &value)? {
+        if holds_or_damaged(&c, &c.expected[&key], &value)? {
             ctx.omap_rm_key(&key)?;
         }
     }

@@ -403,7 +403,7 @@ fn tag_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 }
 
 /// The object's size, 0 for an absent one; `EOVERFLOW` when it is full.
-fn room(ctx: &mut dyn ClsContext, soft_max: u64) -> Result<u64, ClsError> {
+fn size_unless_full(ctx: &mut dyn ClsContext, soft_max: u64) -> Result<u64, ClsError> {
     let size = match ctx.stat() {
         Ok((size, _)) => size,
         Err(Errno::ENOENT) => return Ok(0),
@@ -414,7 +414,7 @@ fn room(ctx: &mut dyn ClsContext, soft_max: u64) -> Result<u64, ClsError> {
 
 /// u64 soft maximum of the size.
 fn guard_append(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
-    room(ctx, Decoder::new(input).u64()?)?;
+    size_unless_full(ctx, Decoder::new(input).u64()?)?;
     Ok(DONE)
 }
 
@@ -422,7 +422,7 @@ fn guard_append(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 fn append(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let (soft_max, data) = (d.u64()?, d.blob()?);
-    let at = room(ctx, soft_max)?;
+    let at = size_unless_full(ctx, soft_max)?;
     if at >= soft_max {
         return Err(Errno::EOVERFLOW.into());
     }

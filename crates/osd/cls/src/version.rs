@@ -111,9 +111,9 @@ fn inc(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut version = match load(ctx)? {
         Some(v) => v,
         None => {
-            let mut dice = [0; 18];
-            ctx.random_bytes(&mut dice);
-            Version { ver: 1, tag: STANDARD.encode(dice).into() }
+            let mut random = [0; 18];
+            ctx.random_bytes(&mut random);
+            Version { ver: 1, tag: STANDARD.encode(random).into() }
         }
     };
     all_hold(&conditions, &version)?;

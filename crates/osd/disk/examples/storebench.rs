@@ -5,9 +5,9 @@
 //! `storebench DIR [SECONDS] [DATA_MIB] [direct|buffered]`; the folder is made and removed.
 
 use bytes::Bytes;
-use dice::Dice;
 use disk::{DiskOptions, DiskStore};
 use objstore::{CollId, CommitToken, ObjectStore, Transaction, TxnOp};
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,14 +57,14 @@ struct Bench {
     store: DiskStore,
     coll: CollId,
     meta: HObject,
-    dice: Dice,
+    rng: Rng,
     objects: u64,
     next: u64,
     payload: Bytes,
 }
 impl Bench {
     fn write(&mut self) {
-        let r = self.dice.roll();
+        let r = self.rng.next_u64();
         let oid = object(r % self.objects);
         let off = (r >> 20) % (OBJECT_BYTES / 4096) * 4096;
         // Payloads come from the socket each in their own buffer.
@@ -158,7 +158,7 @@ fn main() {
         Bytes::from((0..4096u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect::<Vec<_>>());
     let objects = set_mib * (1 << 20) / OBJECT_BYTES;
     let meta = HObject { pool: PoolId(2), ..HObject::MIN };
-    let mut b = Bench { store, coll, meta, dice: Dice::new(1), objects, next: 0, payload };
+    let mut b = Bench { store, coll, meta, rng: Rng::new(1), objects, next: 0, payload };
     let mut done = Vec::new();
     let wait = |b: &mut Bench, done: &mut Vec<CommitToken>, n: usize| {
         while done.len() < n {

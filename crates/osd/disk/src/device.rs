@@ -190,8 +190,8 @@ impl ReadDevice for FileDevice {
         }
         // On a miss `RWF_NOWAIT` starts the read, and may wait for room in the device's queue. `cachestat`
         // starts nothing, but is a second call, which a run of short hits is spared.
-        let asks_first = len >= LONG_READ_BYTES || hits.get() < HITS_MIN;
-        let checked = if asks_first && lacks_pages(data, off, len) {
+        let probes_first = len >= LONG_READ_BYTES || hits.get() < HITS_MIN;
+        let checked = if probes_first && lacks_pages(data, off, len) {
             None
         } else {
             self.reading(dev, |data| append_checked(data, off, len, out, libc::RWF_NOWAIT, check)).ok()
@@ -250,8 +250,8 @@ pub fn append(file: &File, off: u64, len: usize, out: &mut Vec<u8>, flags: libc:
     out.reserve_exact(len);
     while out.len() - start < len {
         let done = out.len() - start;
-        let room = &mut out.spare_capacity_mut()[..len - done];
-        let iov = libc::iovec { iov_base: room.as_mut_ptr().cast(), iov_len: room.len() };
+        let spare = &mut out.spare_capacity_mut()[..len - done];
+        let iov = libc::iovec { iov_base: spare.as_mut_ptr().cast(), iov_len: spare.len() };
         // SAFETY: `iov` describes memory that `out` owns. (rustix's `preadv2` takes only initialized memory.)
         let status = unsafe { libc::preadv2(file.as_raw_fd(), &iov, 1, (off + done as u64) as i64, flags) };
         match usize::try_from(status).map_err(|_| io::Error::last_os_error()) {

@@ -22,10 +22,10 @@ pub fn open(path: &Path, flags: OFlags) -> io::Result<File> {
 pub fn open_direct(path: &Path, flags: OFlags) -> Option<File> {
     let file = open(path, OFlags::DIRECT | flags).ok()?;
     // Kernels before 6.1 and some file systems do not tell. None of those demands more than a page.
-    let told = rustix::fs::statx(&file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN)
+    let alignment = rustix::fs::statx(&file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN)
         .ok()
         .filter(|s| s.stx_mask & StatxFlags::DIOALIGN.bits() != 0);
-    told.is_none_or(|s| is_met(s.stx_dio_mem_align) && is_met(s.stx_dio_offset_align)).then_some(file)
+    alignment.is_none_or(|s| is_met(s.stx_dio_mem_align) && is_met(s.stx_dio_offset_align)).then_some(file)
 }
 
 /// Zero is how `statx` says that there is no direct I/O.

@@ -58,7 +58,7 @@ impl Pace {
         is_idle || urgency == Urgency::Behind || (urgency == Urgency::Due && is_lull)
     }
     /// True when the store's thread should write this batch itself.
-    pub fn is_here(&self, batch: &IoBatch) -> bool {
+    pub fn is_inline(&self, batch: &IoBatch) -> bool {
         let short = |s: &IoStep| match s {
             IoStep::Write { dev: Dev::Journal, .. } | IoStep::Sync { dev: Dev::Journal } => true,
             IoStep::Write { .. } | IoStep::Sync { .. } | IoStep::Discard { .. } => false,
@@ -87,11 +87,11 @@ mod tests {
     fn short_records_of_a_fast_journal_are_written_here() {
         let mut p = Pace::default();
         let short = record(Dev::Journal, 4096);
-        assert!(!p.is_here(&short), "nothing is known yet");
+        assert!(!p.is_inline(&short), "nothing is known yet");
         (0..KNOWN_MIN).for_each(|_| p.note(Duration::from_micros(150)));
-        assert!(p.is_here(&short));
-        assert!(!p.is_here(&record(Dev::Journal, 1 << 20)));
-        assert!(!p.is_here(&record(Dev::Data, 4096)), "data first: that takes long");
+        assert!(p.is_inline(&short));
+        assert!(!p.is_inline(&record(Dev::Journal, 1 << 20)));
+        assert!(!p.is_inline(&record(Dev::Data, 4096)), "data first: that takes long");
     }
 
     #[test]
@@ -112,14 +112,14 @@ mod tests {
         let short = record(Dev::Journal, 4096);
         let mut p = Pace::default();
         (0..1000).for_each(|_| p.note(Duration::from_millis(8)));
-        assert!(!p.is_here(&short));
+        assert!(!p.is_inline(&short));
         let mut p = Pace::default();
         (0..100).for_each(|_| p.note(Duration::from_micros(100)));
         p.note(Duration::from_millis(50));
         for _ in 0..REST {
-            assert!(!p.is_here(&short));
+            assert!(!p.is_inline(&short));
             p.note(Duration::from_micros(100));
         }
-        assert!(p.is_here(&short));
+        assert!(p.is_inline(&short));
     }
 }

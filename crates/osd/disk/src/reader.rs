@@ -214,8 +214,8 @@ impl Ring {
         let slot = self.free.pop().expect("there is a slot for each read in flight");
         let read = self.slots[slot].insert(read);
         let (fd, arrived) = (types::Fd(self.source.file(&read.request).as_raw_fd()), read.arrived());
-        let room = &mut read.buf.spare_capacity_mut()[..read.request.len - arrived];
-        let entry = opcode::Read::new(fd, room.as_mut_ptr().cast(), room.len() as u32)
+        let spare = &mut read.buf.spare_capacity_mut()[..read.request.len - arrived];
+        let entry = opcode::Read::new(fd, spare.as_mut_ptr().cast(), spare.len() as u32)
             .offset(read.request.off + arrived as u64)
             .build()
             .user_data(slot as u64);

@@ -164,10 +164,10 @@ impl DiskStore {
         check_blank(opts.journal.as_ref().unwrap_or(&journal))?;
         opts.db.as_ref().map(|(db, _)| db.clone()).or(opts.db()).as_deref().map_or(Ok(()), check_blank)?;
         std::fs::create_dir_all(&opts.dir).map_err(io_error("create", &opts.dir))?;
-        place(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
-        place(&block, opts.data.as_deref(), opts.data_bytes, false)?;
+        create_or_link(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
+        create_or_link(&block, opts.data.as_deref(), opts.data_bytes, false)?;
         if let Some((db, bytes)) = &opts.db {
-            place(&opts.dir.join(DB), Some(db), *bytes, false)?;
+            create_or_link(&opts.dir.join(DB), Some(db), *bytes, false)?;
         }
         let (dev, db) = (opts.open_devices()?, opts.db());
         let (data_bytes, journal_bytes) = (dev.size(Dev::Data), dev.size(Dev::Journal));
@@ -277,7 +277,7 @@ impl DiskStore {
     }
     fn start_io(&mut self) {
         match self.store.poll_record().inspect(|batch| self.trim_clock.note(batch.bytes())) {
-            Some(batch) if self.pace.is_here(&batch) => self.due = Some(batch),
+            Some(batch) if self.pace.is_inline(&batch) => self.due = Some(batch),
             Some(batch) => self.commit.send(batch),
             None => {}
         }
@@ -441,7 +441,12 @@ impl DiskStore {
 }
 
 /// Makes the file at `path`, or a link there to what the operator chose.
-fn place(path: &Path, target: Option<&Path>, bytes: u64, write_through: bool) -> Result<(), DiskError> {
+fn create_or_link(
+    path: &Path,
+    target: Option<&Path>,
+    bytes: u64,
+    write_through: bool,
+) -> Result<(), DiskError> {
     let Some(target) = target.filter(|t| *t != path) else {
         if is_device(path) {
             return Ok(());
@@ -548,8 +553,8 @@ impl ObjectStore for DiskStore {
     fn statfs(&self) -> StoreStatfs {
         self.store.statfs()
     }
-    fn make_room(&mut self) {
-        self.store.make_room();
+    fn reclaim_space(&mut self) {
+        self.store.reclaim_space();
     }
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         self.store.pool_usage()

@@ -36,7 +36,7 @@ fn content(n: u32, len: usize) -> Bytes {
 fn write(n: u32, len: usize) -> Transaction {
     let data = content(n, len);
     let ops = vec![TxnOp::Write { coll: CollId::Meta, oid: object(n), off: u64::from(n), data }];
-    Transaction { read_here: n.is_multiple_of(2), ..ops.into() }
+    Transaction { will_read: n.is_multiple_of(2), ..ops.into() }
 }
 fn check(s: &DiskStore, n: u32, len: usize) {
     let b = s.read(CollId::Meta, &object(n), u64::from(n), len as u64).unwrap();
@@ -211,7 +211,7 @@ fn a_long_read_is_checked_piece_by_piece_and_names_the_first_bad_unit() {
     s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(1)).unwrap();
     let data: Vec<u8> = (0..256u32).flat_map(|unit| [unit.to_le_bytes(); 1024].concat()).collect();
     let write = TxnOp::Write { coll: CollId::Meta, oid: object(0), off: 0, data: data.clone().into() };
-    s.queue(Transaction { read_here: true, ..vec![write].into() }, CommitToken(2)).unwrap();
+    s.queue(Transaction { will_read: true, ..vec![write].into() }, CommitToken(2)).unwrap();
     assert_eq!(wait(&mut s, 2).len(), 2);
     let mut out = b"head".to_vec();
     let crc = s.read_into(CollId::Meta, &object(0), 0, 1 << 20, &mut out, 0).unwrap();

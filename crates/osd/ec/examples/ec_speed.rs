@@ -26,7 +26,7 @@ fn main() {
         let decode: Vec<Vec<u8>> = (0..m).map(|lost| code.weights(lost, &survivors)).collect();
         for len in [512, 4096, 65536, 1 << 20] {
             let mut data = vec![0; k * len];
-            dice::Dice::stream(1, 0).fill(&mut data);
+            rng::Rng::stream(1, 0).fill(&mut data);
             let shards: Vec<&[u8]> = data.chunks(len).collect();
             let [encode, decode] = [&encode, &decode].map(|weights| gb_per_second(&shards, weights));
             println!("{k}+{m} {len:>13} {encode:>12.1} {decode:>12.1}");

@@ -1,7 +1,7 @@
 //! The codes against stock's bytes, and against every kind of loss.
 
-use dice::Dice;
 use ec::{Code, Profile, ProfileError, combine, mul_add};
+use rng::Rng;
 
 fn parse(text: &str) -> Result<Profile, ProfileError> {
     let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
@@ -19,7 +19,7 @@ fn encode(code: &Code, data: &[Vec<u8>]) -> Vec<Vec<u8>> {
     combine(&data.iter().map(Vec::as_slice).collect::<Vec<_>>(), &rows, data[0].len())
 }
 
-fn random_shards(rng: &mut Dice, count: usize) -> Vec<Vec<u8>> {
+fn random_shards(rng: &mut Rng, count: usize) -> Vec<Vec<u8>> {
     let mut shards = vec![vec![0; 150]; count];
     shards.iter_mut().for_each(|shard| rng.fill(shard));
     shards
@@ -42,7 +42,7 @@ fn parity_equals_stocks() {
 
 #[test]
 fn any_m_losses_decode() {
-    let rng = &mut Dice::stream(1, 0);
+    let rng = &mut Rng::stream(1, 0);
     for (code, _) in recorded() {
         let Profile { k, m, .. } = code.profile();
         let mut shards = random_shards(rng, k);
@@ -70,7 +70,7 @@ fn any_m_losses_decode() {
 
 #[test]
 fn a_delta_updates_parity() {
-    let rng = &mut Dice::stream(2, 0);
+    let rng = &mut Rng::stream(2, 0);
     for (code, _) in recorded() {
         let mut data = random_shards(rng, code.profile().k);
         let mut parity = encode(&code, &data);

@@ -122,7 +122,7 @@ pub trait ObjectStore {
     /// Space and usage.
     fn statfs(&self) -> StoreStatfs;
     /// Somebody waits for room: what was freed should become writable soon.
-    fn make_room(&mut self) {}
+    fn reclaim_space(&mut self) {}
     /// The space that the objects of each pool take. Empty when the store does not count.
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         BTreeMap::new()

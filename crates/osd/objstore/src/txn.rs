@@ -146,10 +146,10 @@ pub struct Transaction {
     pub ops: Vec<TxnOp>,
     /// A hint to the store: this data will be read here, so it is worth keeping in a cache. The hint does not
     /// travel: at a replica, and after a crash, it is false.
-    pub read_here: bool,
+    pub will_read: bool,
     /// Room was found or promised for its data before: the store may take it out of the reserve, which others
     /// may have used a part of since. Does not travel either.
-    pub promised: bool,
+    pub space_reserved: bool,
 }
 impl From<Vec<TxnOp>> for Transaction {
     fn from(ops: Vec<TxnOp>) -> Self {
@@ -256,7 +256,7 @@ mod tests {
         assert_eq!(parts[0].as_ptr(), data.as_ptr());
         assert_eq!(Transaction::decode_split(&meta, &parts[0]).unwrap(), t);
         assert!(Transaction::decode_split(&meta, &data.slice(1..)).is_err());
-        t.read_here = true;
+        t.will_read = true;
         let (same, _) = t.encode_split();
         assert_eq!(same, meta, "the hint stays here");
         for n in 0..meta.len() {

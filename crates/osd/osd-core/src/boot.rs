@@ -37,18 +37,18 @@ impl OsdCore {
         .into();
         self.send_mon(&MMonSubscribe { what, ..Default::default() });
         self.send_mon(&MMonGetVersion { handle: 1, what: "osdmap".to_owned() });
-        self.claim_place();
+        self.claim_crush_location();
         self.clog.reconnected();
         self.hb.forget_reports();
-        self.repeat_wishes();
+        self.resend_mon_requests();
         if self.phase == Phase::Preboot {
-            self.say_dead();
+            self.send_mark_me_dead();
         }
     }
 
     /// Device class and place in the CRUSH map, as stock OSDs claim them before they boot. Repeated on each
     /// session: the monitors answer "no change" cheaply.
-    fn claim_place(&mut self) {
+    fn claim_crush_location(&mut self) {
         let id = self.cfg.whoami.0;
         if self.cfg.crush_location.is_empty() || self.phase == Phase::Active {
             return;
@@ -161,7 +161,7 @@ impl OsdCore {
     pub(crate) fn want_up_thru(&mut self, epoch: Epoch) {
         if epoch > self.mon.up_thru_wanted {
             self.mon.up_thru_wanted = epoch;
-            self.say_up_thru();
+            self.send_alive();
         }
     }
 
@@ -169,7 +169,7 @@ impl OsdCore {
         self.map.info(self.cfg.whoami).map_or(Epoch(0), |i| i.up_thru)
     }
 
-    fn say_up_thru(&mut self) {
+    fn send_alive(&mut self) {
         let paxos = PaxosHeader::new(self.map.epoch.0.into());
         self.send_mon(&MOsdAlive { paxos, want: self.mon.up_thru_wanted });
     }
@@ -177,10 +177,10 @@ impl OsdCore {
     /// A PG wants another acting set for a while.
     pub(crate) fn want_pg_temp(&mut self, pgid: PgId, osds: Vec<OsdId>) {
         self.mon.pg_temp_wanted.insert(pgid, osds);
-        self.say_pg_temp();
+        self.send_pg_temp();
     }
 
-    fn say_pg_temp(&mut self) {
+    fn send_pg_temp(&mut self) {
         if self.mon.pg_temp_wanted.is_empty() {
             return;
         }
@@ -194,23 +194,23 @@ impl OsdCore {
     }
 
     /// Says again what the newest map does not show yet. Called on a new map and on a new session.
-    pub(crate) fn repeat_wishes(&mut self) {
+    pub(crate) fn resend_mon_requests(&mut self) {
         if self.phase != Phase::Active || !self.mon.open {
             return;
         }
         if self.mon.up_thru_wanted > self.up_thru() {
-            self.say_up_thru();
+            self.send_alive();
         }
         let map = self.map.clone();
         self.mon
             .pg_temp_wanted
             .retain(|pg, osds| map.pg_temp.get(pg).map_or(!osds.is_empty(), |now| now != osds));
-        self.say_pg_temp();
+        self.send_pg_temp();
     }
 
     /// The map has this process down: its PGs have seen that and answer nobody, so that new primaries need
     /// not wait.
-    pub(crate) fn say_dead(&mut self) {
+    pub(crate) fn send_mark_me_dead(&mut self) {
         let me = self.cfg.whoami;
         let dead = self.map.xinfo(me).map_or(Epoch(0), |x| x.dead_epoch);
         let up_from = self.map.info(me).map_or(Epoch(0), |i| i.up_from);

@@ -161,13 +161,13 @@ impl OsdCore {
         self.copies.active.insert(tid, job);
         let Some(t) = target else { return }; // nobody leads it now: the next map may
         if t.osd == self.cfg.whoami {
-            self.ask_ourselves(tid, t.pgid, t.hash, &request, ops, store);
+            self.send_to_self(tid, t.pgid, t.hash, &request, ops, store);
         } else {
-            self.ask_osd(tid, t, &request, ops);
+            self.send_to_osd(tid, t, &request, ops);
         }
     }
 
-    fn ask_osd(&mut self, tid: u64, t: Target, r: &CopyRequest, ops: Vec<messages::OsdOp>) {
+    fn send_to_osd(&mut self, tid: u64, t: Target, r: &CopyRequest, ops: Vec<messages::OsdOp>) {
         let mut m = MOsdOp::new(t.pgid, t.hash, self.map.epoch, r.src_loc.clone(), r.src_name.clone(), ops);
         m.snapid = r.src_snap;
         m.flags = OsdFlags(m.flags.0 | OsdFlags::READ.0);
@@ -176,7 +176,7 @@ impl OsdCore {
         self.out.push(OsdEffect::SendOsd { osd: t.osd, net: Net::Public, addrs, msg });
     }
 
-    fn ask_ourselves(
+    fn send_to_self(
         &mut self,
         tid: u64,
         pgid: SpgId,

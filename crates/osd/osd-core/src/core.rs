@@ -99,8 +99,8 @@ pub struct OsdCore {
     pub(crate) stalls: crate::stall_backoff::Stalls,
     pub(crate) leases: Leases,
     pub(crate) lease_work: LeaseWork,
-    pub(crate) rooms: pg::Rooms,
-    pub(crate) room_work: RoomWork,
+    pub(crate) space: pg::SpaceReservations,
+    pub(crate) space_work: SpaceWork,
     pub(crate) budget: pg::Budget,
     pub(crate) reservations: pg::Reservations,
     /// The shell has been asked for a tick by then.
@@ -148,9 +148,9 @@ pub struct OsdCore {
 
 /// PGs whose changes wait for room, and what the monitors were told.
 #[derive(Debug, Default)]
-pub(crate) struct RoomWork {
+pub(crate) struct SpaceWork {
     pub waiting: BTreeSet<SpgId>,
-    pub said: Option<(Fullness, Duration)>,
+    pub reported: Option<(Fullness, Duration)>,
 }
 
 /// Leases that PGs wait for.
@@ -161,7 +161,7 @@ pub(crate) struct LeaseWork {
     /// OSDs whose leases they lack.
     pub wanted: BTreeSet<OsdId>,
     /// When these were pinged for that.
-    pub asked: BTreeMap<OsdId, Duration>,
+    pub pinged_at: BTreeMap<OsdId, Duration>,
     /// A grant became of use.
     pub granted: bool,
     /// PGs have come since heartbeat peers were chosen.
@@ -206,7 +206,7 @@ pub(crate) struct MgrState {
 
 impl MgrState {
     /// The process's options, once after each change of them; else nothing.
-    pub(crate) fn news_of_config(&mut self) -> bytes::Bytes {
+    pub(crate) fn config_changes(&mut self) -> bytes::Bytes {
         match std::mem::take(&mut self.config.1) {
             true => self.config.0.clone(),
             false => bytes::Bytes::new(),
@@ -242,8 +242,8 @@ impl OsdCore {
             leases,
             lease_work: LeaseWork::default(),
             // A number that no earlier process has used; the rest of the bits are for counting on.
-            rooms: pg::Rooms::new(random() >> 1),
-            room_work: Default::default(),
+            space: pg::SpaceReservations::new(random() >> 1),
+            space_work: Default::default(),
             budget: pg::Budget::new(cfg.pacing.clone()),
             reservations: pg::Reservations::new(cfg.pacing.max_backfills),
             next_tick: Duration::MAX,
@@ -355,7 +355,7 @@ impl OsdCore {
         self.settle_markings();
         self.settle_leases(store);
         self.settle_acks(store);
-        self.settle_room(store);
+        self.settle_space(store);
     }
 
     /// Periodic work must not wait until the wall clock has caught up with its last run.
@@ -499,7 +499,7 @@ impl OsdCore {
         let second = self.now.since(self.last_tick) >= Duration::from_secs(1);
         if second {
             self.last_tick = self.now;
-            self.rooms.second_passed();
+            self.space.second_passed();
             let ids: Vec<SpgId> = self.pgs.keys().copied().collect();
             for pgid in ids {
                 self.pg_event(pgid, pg::PgEvent::Tick, store);

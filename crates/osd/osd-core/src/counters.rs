@@ -25,16 +25,16 @@ const BYTES: u8 = 0;
 const NONE: u8 = 1;
 
 /// The nature of a counter: its kind and its unit.
-type Is = (u8, u8);
-const COUNT: Is = (U64 | COUNTER, NONE);
-const SUM: Is = (U64 | COUNTER, BYTES);
-const GAUGE: Is = (U64, NONE);
-const ROOM: Is = (U64, BYTES);
-const SPAN: Is = (TIME, NONE);
-const LATENCY: Is = (TIME | AVG, NONE);
+type CounterType = (u8, u8);
+const COUNT: CounterType = (U64 | COUNTER, NONE);
+const SUM: CounterType = (U64 | COUNTER, BYTES);
+const GAUGE: CounterType = (U64, NONE);
+const SPACE: CounterType = (U64, BYTES);
+const SPAN: CounterType = (TIME, NONE);
+const LATENCY: CounterType = (TIME | AVG, NONE);
 
 /// Path, what it is, priority, where its value is (and of a latency, of how many), description.
-type Row = (&'static str, Is, u8, fn(&Facts) -> (u64, u64), &'static str);
+type Row = (&'static str, CounterType, u8, fn(&Facts) -> (u64, u64), &'static str);
 
 /// The facts from which the values are taken.
 pub(crate) struct Facts {
@@ -106,9 +106,9 @@ const TABLE: &[Row] = &[
     ("osd.op_wip", GAUGE, 5, |f| (f.wip, 0), "Replication operations currently being processed (primary)"),
     ("osd.recovery_bytes", SUM, 8, |f| (f.ops.recovery_bytes, 0), "recovery bytes"),
     ("osd.recovery_ops", COUNT, 8, |f| (f.ops.recovery_ops, 0), "Started recovery operations"),
-    ("osd.stat_bytes", ROOM, 5, |f| (f.fs.total, 0), "OSD size"),
-    ("osd.stat_bytes_avail", ROOM, 0, |f| (f.fs.available, 0), "Available space"),
-    ("osd.stat_bytes_used", ROOM, 5, |f| (f.fs.total.saturating_sub(f.fs.available), 0), "Used space"),
+    ("osd.stat_bytes", SPACE, 5, |f| (f.fs.total, 0), "OSD size"),
+    ("osd.stat_bytes_avail", SPACE, 0, |f| (f.fs.available, 0), "Available space"),
+    ("osd.stat_bytes_used", SPACE, 5, |f| (f.fs.total.saturating_sub(f.fs.available), 0), "Used space"),
     (
         "store.blocking_reads",
         COUNT,
@@ -123,10 +123,10 @@ const TABLE: &[Row] = &[
         |f| (f.times.data.sum_ns, f.times.data.count),
         "Time of a batch of writes to the data device",
     ),
-    ("store.db_total_bytes", ROOM, 5, |f| (f.times.db_bytes, 0), "Size of the device for the index"),
+    ("store.db_total_bytes", SPACE, 5, |f| (f.times.db_bytes, 0), "Size of the device for the index"),
     (
         "store.db_used_bytes",
-        ROOM,
+        SPACE,
         5,
         |f| (f.times.db_used_bytes, 0),
         "Used space of the device for the index",
@@ -274,7 +274,13 @@ impl Window {
 mod tests {
     use super::*;
 
-    fn counter(path: &'static str, (kind, unit): Is, priority: u8, value: u64, count: u64) -> Counter {
+    fn counter(
+        path: &'static str,
+        (kind, unit): CounterType,
+        priority: u8,
+        value: u64,
+        count: u64,
+    ) -> Counter {
         Counter { path, about: "", kind, priority, unit, value, count }
     }
 

@@ -8,44 +8,44 @@ use crate::core::{OsdCore, Phase};
 use crate::event::LogLevel;
 use messages::{MOsdFull, Message, PaxosHeader};
 use objstore::ObjectStore;
-use pg::{ClusterMap, Fullness, PgEvent, RoomNote};
+use pg::{ClusterMap, Fullness, PgEvent, SpaceMessage};
 use std::time::Duration;
 use types::OsdId;
 use types::osdmap::state;
 
 /// A state that the map does not show is said again after this.
-const SAY_AGAIN: Duration = Duration::from_secs(1);
+const RESEND_INTERVAL: Duration = Duration::from_secs(1);
 
 impl OsdCore {
-    pub(crate) fn on_room_note(&mut self, from: OsdId, note: RoomNote, store: &mut dyn ObjectStore) {
-        if self.rooms.told(from, note) {
-            for pgid in std::mem::take(&mut self.room_work.waiting) {
-                self.pg_event(pgid, PgEvent::RoomPromised, store);
+    pub(crate) fn on_space_message(&mut self, from: OsdId, note: SpaceMessage, store: &mut dyn ObjectStore) {
+        if self.space.on_message(from, note) {
+            for pgid in std::mem::take(&mut self.space_work.waiting) {
+                self.pg_event(pgid, PgEvent::SpaceReserved, store);
             }
         }
     }
 
     /// Settles the questions about room after an event: asks OSDs whose room PGs lack, and answers those that
     /// asked.
-    pub(crate) fn settle_room(&mut self, store: &mut dyn ObjectStore) {
-        for (osd, note) in self.rooms.questions() {
+    pub(crate) fn settle_space(&mut self, store: &mut dyn ObjectStore) {
+        for (osd, note) in self.space.questions() {
             self.send_cluster(osd, Message::new(&note, Self::features()));
         }
-        if self.rooms.is_quiet() {
+        if self.space.is_quiet() {
             return;
         }
         let available = store.statfs().available;
-        for osd in self.rooms.askers() {
-            self.promise_room(osd, available);
+        for osd in self.space.requesters() {
+            self.reserve_space(osd, available);
         }
-        if self.rooms.is_short(available) {
-            store.make_room();
+        if self.space.is_short(available) {
+            store.reclaim_space();
             self.report_fullness(store);
         }
     }
     /// Tells `osd` how much more it may write here, if that is news.
-    pub(crate) fn promise_room(&mut self, osd: OsdId, available: u64) {
-        if let Some(note) = self.rooms.promise(osd, available) {
+    pub(crate) fn reserve_space(&mut self, osd: OsdId, available: u64) {
+        if let Some(note) = self.space.reserve(osd, available) {
             self.send_cluster(osd, Message::new(&note, Self::features()));
         }
     }
@@ -54,8 +54,8 @@ impl OsdCore {
     /// full, whatever the ratios say.
     fn fullness(&mut self, store: &dyn ObjectStore) -> Fullness {
         let fs = store.statfs();
-        let lacks = self.rooms.refused();
-        if self.rooms.is_short(fs.available) || lacks > self.rooms.free(fs.available) {
+        let lacks = self.space.refused();
+        if self.space.is_short(fs.available) || lacks > self.space.free(fs.available) {
             return Fullness::Full;
         }
         let ratios = crate::view::MapView(self.map.clone()).ratios();
@@ -66,7 +66,7 @@ impl OsdCore {
     /// checkpoint that frees their space.
     pub(crate) fn tick_fullness(&mut self, store: &mut dyn ObjectStore) {
         if self.fullness(store) != Fullness::Free {
-            store.make_room();
+            store.reclaim_space();
         }
         self.report_fullness(store);
     }
@@ -77,11 +77,12 @@ impl OsdCore {
         }
         let now = self.fullness(store);
         let shown = crate::view::MapView(self.map.clone()).fullness(self.cfg.whoami);
-        let said = self.room_work.said.is_some_and(|(f, at)| f == now && self.mono < at + SAY_AGAIN);
-        if now == shown || said {
+        let reported =
+            self.space_work.reported.is_some_and(|(f, at)| f == now && self.mono < at + RESEND_INTERVAL);
+        if now == shown || reported {
             return;
         }
-        self.room_work.said = Some((now, self.mono));
+        self.space_work.reported = Some((now, self.mono));
         let (state, text) = match now {
             Fullness::Free => (0, "not full"),
             Fullness::Near => (state::NEARFULL, "nearly full"),

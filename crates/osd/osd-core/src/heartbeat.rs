@@ -272,7 +272,7 @@ mod tests {
     }
 
     fn run(hb: &mut Heartbeats, secs: std::ops::Range<u32>, answered: &[HbNet]) -> Vec<HbAction> {
-        let mut seen = Vec::new();
+        let mut actions = Vec::new();
         for s in secs {
             let now = Utime::from_secs(s);
             let mut out = Vec::new();
@@ -284,9 +284,9 @@ mod tests {
                     hb.on_reply(now, osd, net, stamp, &mut out);
                 }
             }
-            seen.extend(out.into_iter().filter(|a| !matches!(a, HbAction::Ping { .. })));
+            actions.extend(out.into_iter().filter(|a| !matches!(a, HbAction::Ping { .. })));
         }
-        seen
+        actions
     }
 
     #[test]
@@ -296,17 +296,17 @@ mod tests {
 
     #[test]
     fn a_silent_peer_is_reported_after_the_grace_and_again_while_it_stays_silent() {
-        let seen = run(&mut one_peer(), 100..132, &[]);
-        assert!(matches!(seen[0], HbAction::ReportFailed { osd: OsdId(1), immediate: false, .. }));
-        assert_eq!(seen.len(), 3);
+        let actions = run(&mut one_peer(), 100..132, &[]);
+        assert!(matches!(actions[0], HbAction::ReportFailed { osd: OsdId(1), immediate: false, .. }));
+        assert_eq!(actions.len(), 3);
     }
 
     #[test]
     fn one_silent_side_is_enough_and_an_answer_takes_the_report_back() {
         let mut hb = one_peer();
         assert!(!run(&mut hb, 100..125, &[HbNet::Back]).is_empty());
-        let seen = run(&mut hb, 125..140, &HbNet::BOTH);
-        assert!(seen.contains(&HbAction::ReportAlive { osd: OsdId(1) }));
+        let actions = run(&mut hb, 125..140, &HbNet::BOTH);
+        assert!(actions.contains(&HbAction::ReportAlive { osd: OsdId(1) }));
     }
 
     #[test]

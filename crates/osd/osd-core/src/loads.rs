@@ -19,7 +19,7 @@ const REGEX_MAX: usize = 1024;
 const PARTS_MAX: usize = 32;
 
 struct Query {
-    asked: LoadQuery,
+    spec: LoadQuery,
     limits: Vec<LoadLimit>,
     parts: Vec<(u8, Regex)>,
     /// Sums, and of how many operations, in the order of the question's counters.
@@ -28,17 +28,17 @@ struct Query {
 
 impl Query {
     /// Nothing for a question that cannot be answered.
-    fn new(asked: LoadQuery, limits: Vec<LoadLimit>) -> Option<Query> {
-        if asked.key.len() > PARTS_MAX || asked.counters.len() > PARTS_MAX || limits.len() > PARTS_MAX {
+    fn new(spec: LoadQuery, limits: Vec<LoadLimit>) -> Option<Query> {
+        if spec.key.len() > PARTS_MAX || spec.counters.len() > PARTS_MAX || limits.len() > PARTS_MAX {
             return None;
         }
         let part = |p: &KeyPart| {
             let regex = Some(&p.regex).filter(|r| r.len() <= REGEX_MAX).and_then(|r| Regex::new(r).ok())?;
             (p.kind <= key::SNAP && regex.captures_len() > 1).then_some((p.kind, regex))
         };
-        let parts: Option<Vec<_>> = asked.key.iter().map(part).collect();
+        let parts: Option<Vec<_>> = spec.key.iter().map(part).collect();
         let parts = parts.filter(|p| !p.is_empty())?;
-        Some(Query { asked, limits, parts, groups: BTreeMap::new() })
+        Some(Query { spec, limits, parts, groups: BTreeMap::new() })
     }
 
     /// The group of an operation.
@@ -64,17 +64,17 @@ impl Query {
     /// The groups that are told.
     fn report(&mut self) -> LoadReport {
         let mut groups = std::mem::take(&mut self.groups);
-        let counters = self.asked.counters.clone();
+        let counters = self.spec.counters.clone();
         if !self.limits.is_empty() && self.limits.iter().all(|l| (l.max as usize) < groups.len()) {
-            let mut told = BTreeMap::new();
+            let mut reported = BTreeMap::new();
             for limit in &self.limits {
                 let at = counters.iter().position(|c| *c == limit.order_by).unwrap_or(0);
                 let mut by: Vec<(&LoadKey, &Vec<(u64, u64)>)> = groups.iter().collect();
                 by.sort_by_key(|(_, n)| std::cmp::Reverse(n.get(at).copied()));
                 let top = by.into_iter().take(limit.max as usize);
-                told.extend(top.map(|(k, n)| (k.clone(), n.clone())));
+                reported.extend(top.map(|(k, n)| (k.clone(), n.clone())));
             }
-            groups = told;
+            groups = reported;
         }
         let groups = groups.into_iter().map(|(k, n)| (k, pack(&counters, &n))).collect();
         LoadReport { counters, groups }
@@ -98,14 +98,14 @@ impl Loads {
     }
 
     /// These questions are asked from now on. Of one that was asked before nothing is lost.
-    pub fn ask(&mut self, queries: LoadQueries, osd: OsdId) {
+    pub fn set_queries(&mut self, queries: LoadQueries, osd: OsdId) {
         self.osd = osd;
         let mut before = std::mem::take(&mut self.queries);
         self.at_once.clear();
-        let new = queries.into_iter().take(QUERIES_MAX).filter_map(|(asked, limits)| {
-            match before.iter().position(|q| q.asked == asked) {
+        let new = queries.into_iter().take(QUERIES_MAX).filter_map(|(spec, limits)| {
+            match before.iter().position(|q| q.spec == spec) {
                 Some(at) => Some(Query { limits, ..before.swap_remove(at) }),
-                None => Query::new(asked, limits),
+                None => Query::new(spec, limits),
             }
         });
         self.queries = new.collect();
@@ -123,8 +123,8 @@ impl Loads {
             if took.is_zero() {
                 self.at_once.push((at, key.clone(), op.flags));
             }
-            let numbers = q.groups.entry(key).or_insert_with(|| vec![(0, 0); q.asked.counters.len()]);
-            for (kind, (sum, ops)) in q.asked.counters.iter().zip(numbers) {
+            let numbers = q.groups.entry(key).or_insert_with(|| vec![(0, 0); q.spec.counters.len()]);
+            for (kind, (sum, ops)) in q.spec.counters.iter().zip(numbers) {
                 let more = match *kind {
                     counter::WRITE_OPS | counter::READ_OPS => 1,
                     counter::WRITE_BYTES => wrote,
@@ -148,7 +148,7 @@ impl Loads {
         for (at, key, flags) in self.at_once.drain(..) {
             let Some(q) = self.queries.get_mut(at) else { continue };
             let Some(numbers) = q.groups.get_mut(&key) else { continue };
-            for (kind, (sum, _)) in q.asked.counters.iter().zip(numbers) {
+            for (kind, (sum, _)) in q.spec.counters.iter().zip(numbers) {
                 if matches!(*kind, counter::WRITE_LATENCY | counter::READ_LATENCY) && counts(*kind, flags) {
                     *sum = sum.saturating_add(ns);
                 }
@@ -158,7 +158,7 @@ impl Loads {
 
     /// The answers: what was counted since the last time.
     pub fn report(&mut self) -> LoadReports {
-        self.queries.iter_mut().map(|q| (q.asked.clone(), q.report())).collect()
+        self.queries.iter_mut().map(|q| (q.spec.clone(), q.report())).collect()
     }
 }
 
@@ -199,7 +199,7 @@ mod tests {
     /// As stock's module `rbd_support` asks.
     fn by_image(order_by: u8, max: u64) -> LoadQueries {
         let part = |kind, regex: &str| KeyPart { kind, regex: regex.to_owned() };
-        let asked = LoadQuery {
+        let spec = LoadQuery {
             key: vec![
                 part(key::POOL, "^(.*)$"),
                 part(key::NAMESPACE, "^(.*)$"),
@@ -207,9 +207,9 @@ mod tests {
             ],
             counters: vec![1, 2, 4, 5, 7, 8],
         };
-        [(asked, vec![LoadLimit { order_by, max }])].into()
+        [(spec, vec![LoadLimit { order_by, max }])].into()
     }
-    fn told(l: &mut Loads) -> Vec<(String, Vec<u64>)> {
+    fn reported(l: &mut Loads) -> Vec<(String, Vec<u64>)> {
         let reports = l.report();
         let groups = reports.values().flat_map(|r| r.groups.iter().map(|(k, p)| (k, unpack(&r.counters, p))));
         let name = |k: &LoadKey| {
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn operations_are_counted_by_image() {
         let (mut l, pg) = (Loads::default(), SpgId::default());
-        l.ask(by_image(1, 256), OsdId(1));
+        l.set_queries(by_image(1, 256), OsdId(1));
         let ms = Duration::from_millis;
         l.add(&op("rbd_data.12ab.0000000000000001", op_flags::WRITE), pg, (4096, 0), ms(2));
         l.add(&op("rbd_data.12ab.0000000000000002", op_flags::WRITE), pg, (4096, 0), ms(3));
@@ -235,36 +235,36 @@ mod tests {
             ("3///12ab".to_owned(), vec![2, 0, 8192, 0, 5_000_000, 0]),
             ("3//2/9f".to_owned(), vec![0, 1, 0, 512, 0, 700]),
         ];
-        assert_eq!(told(&mut l), all);
-        assert!(told(&mut l).is_empty(), "each report begins anew");
-        l.ask(LoadQueries::new(), OsdId(1));
+        assert_eq!(reported(&mut l), all);
+        assert!(reported(&mut l).is_empty(), "each report begins anew");
+        l.set_queries(LoadQueries::new(), OsdId(1));
         assert!(l.is_idle());
     }
 
     #[test]
     fn a_limit_leaves_the_busiest_groups() {
         let (mut l, pg) = (Loads::default(), SpgId::default());
-        l.ask(by_image(counter::READ_BYTES, 2), OsdId(1));
+        l.set_queries(by_image(counter::READ_BYTES, 2), OsdId(1));
         for (image, bytes) in [("a", 1), ("b", 9), ("c", 5)] {
             let op = op(&format!("rbd_data.{image}.0"), op_flags::READ);
             l.add(&op, pg, (0, bytes), Duration::from_millis(1));
         }
-        let names: Vec<String> = told(&mut l).into_iter().map(|(name, _)| name).collect();
+        let names: Vec<String> = reported(&mut l).into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["3///b", "3///c"]);
     }
 
     #[test]
     fn questions_that_make_no_sense_are_not_answered() {
         let mut l = Loads::default();
-        let ask = |kind, regex: &str| {
+        let query = |kind, regex: &str| {
             let key = vec![KeyPart { kind, regex: regex.to_owned() }];
             LoadQueries::from([(LoadQuery { key, counters: vec![1] }, Vec::new())])
         };
-        for bad in [ask(0, "("), ask(0, "no group"), ask(9, "(.)"), ask(0, &"(a)".repeat(1000))] {
-            l.ask(bad, OsdId(1));
+        for bad in [query(0, "("), query(0, "no group"), query(9, "(.)"), query(0, &"(a)".repeat(1000))] {
+            l.set_queries(bad, OsdId(1));
             assert!(l.is_idle());
         }
-        l.ask([(LoadQuery::default(), Vec::new())].into(), OsdId(1));
+        l.set_queries([(LoadQuery::default(), Vec::new())].into(), OsdId(1));
         assert!(l.is_idle());
     }
 }

@@ -79,7 +79,7 @@ impl OsdCore {
     /// True when records have begun to use the store's reserve.
     fn is_using_reserve(&self, store: &dyn ObjectStore) -> bool {
         let fs = store.statfs();
-        self.rooms.spare(&fs) < fs.reserve
+        self.space.spare(&fs) < fs.reserve
     }
 
     /// True while the store needs a checkpoint before it takes more. [`OsdCore::tend_maps`] follows that.
@@ -116,7 +116,7 @@ impl OsdCore {
         }
         self.log(LogLevel::Info, format!("osdmap e{} -> e{}", old.epoch, newest.epoch));
         self.mark_down_gone(&old, &newest);
-        self.rooms.retain(|osd| newest.is_up(osd));
+        self.space.retain(|osd| newest.is_up(osd));
         for map in &maps {
             self.advance_to(map, store);
         }
@@ -125,14 +125,14 @@ impl OsdCore {
             self.activate_all(store);
         }
         if was_active && self.phase == Phase::Preboot {
-            self.say_dead();
+            self.send_mark_me_dead();
         }
         self.update_hb_peers();
         self.out.push(OsdEffect::RequireFeatures(newest.required_features()));
         self.take_held(store);
         self.take_waiting(store);
         self.repeat_copies(store);
-        self.repeat_wishes();
+        self.resend_mon_requests();
         self.maybe_boot(store);
         if !self.map_messages.is_empty() || self.is_using_reserve(store) {
             self.tend_maps(store);
@@ -153,7 +153,7 @@ impl OsdCore {
                     self.phase = Phase::Active;
                     self.sb.mounted = up_from;
                     // Notes about room that were sent on sessions that have ended may be lost.
-                    self.rooms.begin_anew();
+                    self.space.begin_anew();
                     self.log(LogLevel::Info, format!("up since e{up_from}"));
                 }
             }

@@ -43,12 +43,12 @@ pub enum MapError {
     #[error("map of cluster {0}")]
     WrongCluster(Fsid),
     /// A map says that it is of another epoch than its place.
-    #[error("epoch {epoch}: the map says {says}")]
+    #[error("epoch {epoch}: the map says {actual}")]
     WrongEpoch {
         /// Its place.
         epoch: Epoch,
         /// The epoch that the map itself states.
-        says: Epoch,
+        actual: Epoch,
     },
 }
 
@@ -210,7 +210,7 @@ fn read_whole(store: &dyn ObjectStore, oid: &types::HObject) -> Result<Option<By
 fn decode_full(epoch: Epoch, bytes: &Bytes) -> Result<OsdMap, MapError> {
     let map = denc::from_bytes::<OsdMap>(bytes).map_err(|source| MapError::Malformed { epoch, source })?;
     if map.epoch != epoch {
-        return Err(MapError::WrongEpoch { epoch, says: map.epoch });
+        return Err(MapError::WrongEpoch { epoch, actual: map.epoch });
     }
     Ok(map)
 }
@@ -219,7 +219,7 @@ fn apply(epoch: Epoch, previous: &OsdMap, bytes: &Bytes) -> Result<OsdMap, MapEr
     let inc = denc::from_bytes::<OsdMapIncremental>(bytes)
         .map_err(|source| MapError::Malformed { epoch, source })?;
     if inc.epoch != epoch {
-        return Err(MapError::WrongEpoch { epoch, says: inc.epoch });
+        return Err(MapError::WrongEpoch { epoch, actual: inc.epoch });
     }
     let mut map = previous.clone();
     map.apply_incremental(&inc).map_err(|source| MapError::Apply { epoch, source })?;

@@ -33,7 +33,7 @@ impl OsdCore {
         let from = msg.src;
         match msg.header.kind {
             MOsdOp::KIND if net == Net::Public => self.on_osd_op(session, &msg, store),
-            pg::MSG_LOLIGO_PG | pg::MSG_LOLIGO_ACKS | pg::MSG_LOLIGO_ROOM
+            pg::MSG_LOLIGO_PG | pg::MSG_LOLIGO_ACKS | pg::MSG_LOLIGO_SPACE
                 if from.kind == EntityType::OSD && net == Net::Cluster =>
             {
                 self.on_cluster_message(OsdId(from.num as i32), &msg, store);
@@ -74,8 +74,8 @@ impl OsdCore {
                 }
             }
             _ => {
-                let Some(m) = self.decoded::<pg::RoomNote>(msg) else { return };
-                self.on_room_note(from, m, store);
+                let Some(m) = self.decoded::<pg::SpaceMessage>(msg) else { return };
+                self.on_space_message(from, m, store);
             }
         }
     }
@@ -167,7 +167,7 @@ impl OsdCore {
             ping_op::PING => {
                 // With this answer goes our word to wait for it (see `pg::lease`). Stock has no use for the
                 // field in it.
-                let lease = self.leases.promise(from, self.mono);
+                let lease = self.leases.grant(from, self.mono);
                 let reply = MOsdPing {
                     fsid: self.map.fsid,
                     map_epoch: self.map.epoch,
@@ -187,8 +187,8 @@ impl OsdCore {
                 let ours = self.hb.on_reply(self.hb_now(), from, side, m.ping_stamp, &mut actions);
                 self.hb_actions(actions);
                 if ours && let Some(ns) = m.delta_ub_ns.and_then(|ns| u64::try_from(ns).ok()) {
-                    let asked = Duration::from_nanos(m.ping_stamp.as_nanos());
-                    let until = self.leases.usable_until(asked, Duration::from_nanos(ns));
+                    let sent_at = Duration::from_nanos(m.ping_stamp.as_nanos());
+                    let until = self.leases.usable_until(sent_at, Duration::from_nanos(ns));
                     self.lease_work.granted |= self.leases.granted(from, m.map_epoch, until);
                 }
             }
@@ -265,9 +265,9 @@ impl OsdCore {
         }
         let mut actions = Vec::new();
         for osd in std::mem::take(&mut self.lease_work.wanted) {
-            let asked = self.lease_work.asked.get(&osd);
-            if asked.is_none_or(|at| self.mono.saturating_sub(*at) >= LEASE_AGAIN) {
-                self.lease_work.asked.insert(osd, self.mono);
+            let pinged_at = self.lease_work.pinged_at.get(&osd);
+            if pinged_at.is_none_or(|at| self.mono.saturating_sub(*at) >= LEASE_AGAIN) {
+                self.lease_work.pinged_at.insert(osd, self.mono);
                 self.hb.ping(self.hb_now(), osd, &mut actions);
             }
         }

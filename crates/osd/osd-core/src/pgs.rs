@@ -24,13 +24,14 @@ impl OsdCore {
         if !self.map.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
             return SpgId::replicated(pg);
         }
-        let mut here =
+        let mut local =
             self.pgs.range(SpgId { pg, shard: ShardId(0) }..=SpgId { pg, shard: ShardId(i8::MAX) });
-        if let Some((pgid, _)) = here.clone().find(|(_, slot)| slot.pg.is_primary()) {
+        if let Some((pgid, _)) = local.clone().find(|(_, slot)| slot.pg.is_primary()) {
             return *pgid;
         }
         let leads = self.map.acting_primary(pg) == Some(self.cfg.whoami);
-        here.next()
+        local
+            .next()
             .filter(|_| !leads)
             .map_or_else(|| MapView(self.map.clone()).primary_shard(pg), |(id, _)| *id)
     }
@@ -78,7 +79,7 @@ impl OsdCore {
             now: self.now,
             mono: self.mono,
             leases: &mut self.leases,
-            rooms: &mut self.rooms,
+            space: &mut self.space,
             scrubs: &mut self.scrubs,
             budget: &mut self.budget,
             reservations: &mut self.reservations,
@@ -147,7 +148,7 @@ impl OsdCore {
                 self.lease_work.waiting.insert(pgid);
                 self.lease_work.wanted.extend(osds);
             }
-            PgEffect::NeedRoom => drop(self.room_work.waiting.insert(pgid)),
+            PgEffect::NeedSpace => drop(self.space_work.waiting.insert(pgid)),
             PgEffect::NeedBudget(request) => self.budget.enqueue(pgid, request),
             PgEffect::RequestUpThru(epoch) => self.want_up_thru(epoch),
             PgEffect::RequestPgTemp { pgid, osds } => self.want_pg_temp(pgid, osds),
@@ -190,8 +191,8 @@ impl OsdCore {
     pub(crate) fn settle_acks(&mut self, store: &dyn ObjectStore) {
         while let Some((osd, acks)) = self.acks.pop_first() {
             self.send_acks(osd, acks);
-            if self.rooms.is_due(osd) {
-                self.promise_room(osd, store.statfs().available);
+            if self.space.is_due(osd) {
+                self.reserve_space(osd, store.statfs().available);
             }
         }
     }
@@ -300,7 +301,7 @@ impl OsdCore {
             now: self.now,
             mono: self.mono,
             leases: &mut self.leases,
-            rooms: &mut self.rooms,
+            space: &mut self.space,
             scrubs: &mut self.scrubs,
             budget: &mut self.budget,
             reservations: &mut self.reservations,
@@ -334,7 +335,7 @@ impl OsdCore {
         let map = MapView(self.map.clone());
         let leases = (&self.leases, self.mono);
         match pg::absent::answer(m.pgid, self.cfg.whoami, peer, m.epoch, &m.body, &map, leases) {
-            pg::absent::Absent::Ignore => self.rooms.arrived_with(from, &m.body),
+            pg::absent::Absent::Ignore => self.space.arrived_with(from, &m.body),
             pg::absent::Absent::Hold => self.hold_for_map(from, m),
             pg::absent::Absent::Reply(body) => self.send_pg(m.pgid, &[peer], self.map.epoch, body),
             pg::absent::Absent::Create { history, past_intervals } => {

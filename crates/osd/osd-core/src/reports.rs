@@ -41,7 +41,7 @@ impl OsdCore {
             daemon_name: self.cfg.whoami.to_string(),
             // (Two maps: the options that are set, and those of the monitors that are not obeyed. A stock
             // manager that finds only one dies of it.)
-            config: self.mgr.news_of_config(),
+            config: self.mgr.config_changes(),
             // An empty map: the monitors know stock's defaults.
             config_defaults: Bytes::from_static(&[0; 4]),
             ..MMgrOpen::default()
@@ -60,7 +60,7 @@ impl OsdCore {
                     Metrics::Osd(queries) if m.load_queries.is_empty() => queries,
                     _ => m.load_queries,
                 };
-                self.tracker.loads.ask(queries, self.cfg.whoami);
+                self.tracker.loads.set_queries(queries, self.cfg.whoami);
                 self.send_stats(store);
             }
             messages::MOsdForceRecovery::KIND => {
@@ -69,7 +69,7 @@ impl OsdCore {
             }
             messages::MOsdScrub2::KIND => {
                 let Some(m) = self.decoded(&msg) else { return };
-                self.on_scrub_order(m, store);
+                self.on_scrub_request(m, store);
             }
             // Commands to an OSD come on sessions of their own.
             MMgrCommand::KIND | MCommand::KIND => {}
@@ -234,7 +234,7 @@ impl OsdCore {
             undeclare_types,
             packed,
             daemon_health_metrics: vec![metric],
-            config: self.mgr.news_of_config(),
+            config: self.mgr.config_changes(),
             metrics: match self.tracker.loads.is_idle() {
                 true => Metrics::Absent,
                 false => Metrics::Osd(self.tracker.loads.report()),

@@ -54,11 +54,11 @@ impl OsdCore {
                     [target].into_iter().chain(descendants(target, new, old)).collect()
                 }
             };
-            let in_the_way = |id: &&SpgId| {
+            let conflicts = |id: &&SpgId| {
                 let live = self.pgs.get(id).filter(|s| s.pg.state() != PgState::Gone);
                 live.is_some_and(|s| !behind(s) || s.pg.pg_num() != Some(old))
             };
-            if let Some(other) = family.iter().find(in_the_way) {
+            if let Some(other) = family.iter().find(conflicts) {
                 let why = format!("e{}: the stored pgs {pgid} and {other} overlap; remove one", map.epoch);
                 return self.stop(why, true);
             }

@@ -8,8 +8,8 @@ use objstore::ObjectStore;
 use pg::{PgEvent, ScrubEvent, ScrubKind};
 
 impl OsdCore {
-    pub(crate) fn on_scrub_order(&mut self, order: MOsdScrub2, store: &mut dyn ObjectStore) {
-        if order.fsid != self.sb.cluster_fsid {
+    pub(crate) fn on_scrub_request(&mut self, request: MOsdScrub2, store: &mut dyn ObjectStore) {
+        if request.fsid != self.sb.cluster_fsid {
             return;
         }
         // Our manager refuses the command itself; stock's cannot know.
@@ -17,12 +17,12 @@ impl OsdCore {
             let text = format!("cannot scrub: that needs format level 2, and level {} is in use", self.level);
             return self.cluster_log(LogLevel::Warn, text);
         }
-        let kind = match order {
+        let kind = match request {
             MOsdScrub2 { repair: true, .. } => ScrubKind::Repair,
             MOsdScrub2 { deep: true, .. } => ScrubKind::Deep,
             _ => ScrubKind::Shallow,
         };
-        for pgid in order.scrub_pgs {
+        for pgid in request.scrub_pgs {
             self.pg_event(self.shard_for(pgid.pg), PgEvent::Scrub(ScrubEvent::Request(kind)), store);
         }
     }

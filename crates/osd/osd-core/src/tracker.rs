@@ -310,8 +310,8 @@ impl OpTracker {
         let mut all: Vec<(Utime, Value)> = waiting
             .map(|(since, op, pgid)| (since, show(op, pgid, since, "waiting for a map or the pg")))
             .collect();
-        let here = self.in_flight.values().filter_map(|t| Some((t, t.op.upgrade()?)));
-        all.extend(here.map(|(t, op)| (t.since, show(&op, t.pgid, t.since, "reached pg"))));
+        let live = self.in_flight.values().filter_map(|t| Some((t, t.op.upgrade()?)));
+        all.extend(live.map(|(t, op)| (t.since, show(&op, t.pgid, t.since, "reached pg"))));
         all.retain(|(since, _)| now.since(*since) >= age);
         all.sort_by_key(|(since, _)| *since);
         all.into_iter().map(|(since, v)| with(v, now, since, now.since(since))).collect()

@@ -36,7 +36,7 @@ impl Cluster {
             if e >= 20 {
                 inc.new_pool_max = Some(i64::from(salt));
             }
-            let map = last.seal_incremental(&mut inc, STORED).unwrap();
+            let map = last.set_full_crc(&mut inc, STORED).unwrap();
             c.incs.push(denc::to_bytes(&inc, STORED));
             c.maps.push(map);
         }

@@ -66,7 +66,7 @@ impl Osd {
     }
 
     /// The monitors' order as of `epoch`. Before the PG moved, osd.1 led it.
-    fn order(&mut self, epoch: Epoch, went_rw: bool) -> Vec<OsdEffect> {
+    fn request(&mut self, epoch: Epoch, went_rw: bool) -> Vec<OsdEffect> {
         let mut extra = PgCreateExtra::default();
         extra.history.epoch_created = CREATED;
         extra.history.same_interval_since = MOVED;
@@ -75,8 +75,8 @@ impl Osd {
         extra.past_intervals.add(CREATED, Epoch(MOVED.0 - 1), [PgShard::replica(OsdId(1))].into(), went_rw);
 
         let pgs = [(PGID, (CREATED, Utime::ZERO))].into();
-        let order = MOsdPgCreate2 { epoch, pgs, pg_extra: [(PGID, extra)].into() };
-        self.event(OsdEvent::MonMessage(Message::new(&order, FEATURES)))
+        let request = MOsdPgCreate2 { epoch, pgs, pg_extra: [(PGID, extra)].into() };
+        self.event(OsdEvent::MonMessage(Message::new(&request, FEATURES)))
     }
 
     /// The state of the PG once its creation is durable.
@@ -90,21 +90,21 @@ impl Osd {
 #[test]
 fn the_pg_waits_for_an_earlier_primary_that_may_have_served() {
     let mut osd = Osd::new();
-    osd.order(NOW, true);
+    osd.request(NOW, true);
     assert_eq!(osd.state_after_creation(), PgState::Down);
 }
 
 #[test]
 fn the_pg_does_not_wait_for_an_earlier_primary_that_never_served() {
     let mut osd = Osd::new();
-    osd.order(NOW, false);
+    osd.request(NOW, false);
     assert_eq!(osd.state_after_creation(), PgState::WaitUpThru);
 }
 
 #[test]
 fn an_order_that_is_older_than_all_maps_is_requested_again() {
     let mut osd = Osd::new();
-    let effects = osd.order(MOVED, true);
+    let effects = osd.request(MOVED, true);
     assert_eq!(osd.core.pgs().count(), 0);
 
     let subscribes = |effect: &OsdEffect| match effect {

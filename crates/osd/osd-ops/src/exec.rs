@@ -328,15 +328,15 @@ impl<'e, 'a> Exec<'e, 'a> {
 
     pub(crate) fn rollback(&mut self, snapid: SnapId) -> Result<(), Errno> {
         self.user_modify = true;
-        let here = ObjectContext {
+        let current = ObjectContext {
             oid: self.old.oid.clone(),
             exists: self.exists,
             info: self.info.clone(),
             snapset: self.snapset.clone().into_owned(),
         };
-        let target = match resolve_snap(&here, snapid) {
+        let target = match resolve_snap(&current, snapid) {
             Ok(oid) if oid.is_head() => {
-                if here.visible() {
+                if current.visible() {
                     // Not changed since the snapshot: nothing to do but keep a clone for newer ones.
                     self.modify = true;
                     return Ok(());

@@ -422,8 +422,8 @@ fn leading_number(text: &[u8]) -> Result<u64, Errno> {
 fn omap_cmp(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     x.need_visible()?;
     x.stats.num_rd += 1;
-    let wanted: BTreeMap<Bytes, (Bytes, i32)> = denc::from_bytes(&op.data).map_err(bad)?;
-    for (key, (value, cmp)) in wanted {
+    let expected: BTreeMap<Bytes, (Bytes, i32)> = denc::from_bytes(&op.data).map_err(bad)?;
+    for (key, (value, cmp)) in expected {
         let have = x.omap_get(&key)?.unwrap_or_default();
         let holds = match cmp {
             1 | 3 | 5 => compares(cmp as u8, have, value)?,

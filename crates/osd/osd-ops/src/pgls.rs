@@ -13,7 +13,7 @@ pub const ALL_NAMESPACES: &[u8] = b"\x01";
 /// Namespace of the objects that Ceph hides from listings (`osd_hit_set_namespace`).
 const HIDDEN_NAMESPACE: &[u8] = b".ceph-internal";
 /// Objects that one call looks at per listed entry, so that a PG full of clones does not hold the OSD up.
-const LOOK_FACTOR: usize = 4;
+const SCAN_FACTOR: usize = 4;
 
 /// The things that ops on a PG need.
 pub struct PgOpEnv<'a> {
@@ -116,7 +116,7 @@ fn pgnls(
     }
     let mut at = if handle.is_min() { env.pg_begin.clone() } else { handle };
     let mut entries: Vec<HObject> = Vec::new();
-    let mut budget = max.saturating_mul(LOOK_FACTOR).max(256);
+    let mut budget = max.saturating_mul(SCAN_FACTOR).max(256);
     // An object that is not here yet, because it recovers, passes no filter, as in stock.
     let wanted = |f: &Filter, o: &HObject| match &f.xattr[..] {
         b"" => f.wants(&o.name, Some(&Bytes::new())),

@@ -269,7 +269,7 @@ pub struct Harness {
     /// Next notify id.
     pub next_notify_id: u64,
     /// Where random bytes come from.
-    pub dice: dice::Dice,
+    pub rng: rng::Rng,
 }
 
 impl Default for Harness {
@@ -290,7 +290,7 @@ impl Default for Harness {
             stats: crate::StatsDelta::default(),
             copies: Vec::new(),
             next_notify_id: 1,
-            dice: dice::Dice::new(0),
+            rng: rng::Rng::new(0),
         }
     }
 }
@@ -343,8 +343,8 @@ impl Harness {
         };
         let mut version = self.version;
         version.version += 1;
-        let mut dice = self.dice.clone();
-        let mut random = |buf: &mut [u8]| dice.fill(buf);
+        let mut rng = self.rng.clone();
+        let mut random = |buf: &mut [u8]| rng.fill(buf);
         let mut env = crate::OpEnv {
             store: &self.store,
             coll: self.coll,
@@ -372,7 +372,7 @@ impl Harness {
             erasure: None,
         };
         let out = crate::execute(&mut env, &obc, &class, ops);
-        self.dice = dice;
+        self.rng = rng;
         if out.write {
             self.commit(&out.txn, &out.log, &out.stats);
             self.last_user_version = self.last_user_version.max(out.user_version);

@@ -88,7 +88,7 @@ impl<'a> Work<'a> {
             attrs: BTreeMap::new(),
             omap: None,
             // Only the primary runs ops, and it is the one that clients ask.
-            txn: Transaction { read_here: true, ..Transaction::new() },
+            txn: Transaction { will_read: true, ..Transaction::new() },
             bad: Cell::new(false),
             missed: Cell::new(false),
         }

@@ -103,9 +103,9 @@ fn data_bytes(config: &Config, opts: &DiskOptions) -> std::io::Result<u64> {
     let journal = opts.journal.clone().unwrap_or_else(|| opts.dir.join("journal"));
     let journal_bytes = if disk::is_device(&journal) { 0 } else { opts.journal_bytes };
     // A twentieth stays for the file system's own records.
-    let room = (fs.f_bavail * fs.f_frsize / 20 * 19).saturating_sub(journal_bytes) >> 20 << 20;
+    let available = (fs.f_bavail * fs.f_frsize / 20 * 19).saturating_sub(journal_bytes) >> 20 << 20;
     let is_own = opts.dir.metadata()?.dev() != opts.dir.join("..").metadata()?.dev();
-    Ok(if is_own { room } else { room.min(wanted) })
+    Ok(if is_own { available } else { available.min(wanted) })
 }
 
 /// The place and size of a new db device, if the options ask for one.

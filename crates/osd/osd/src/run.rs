@@ -12,8 +12,8 @@ use monc::{Modes, MonLink};
 use net::{Messenger, MessengerConfig};
 use objstore::ObjectStore;
 use osd_core::{HistoryConfig, Net, OsdAddrs, OsdConfig, OsdCore, OsdEvent};
-use runtime::common::Way;
-use runtime::daemon::Ask;
+use runtime::common::ConfigObserver;
+use runtime::daemon::DaemonSignal;
 use runtime::program::Open;
 use runtime::{Config, Daemon, Log, PerfCounters, Process, System, listen};
 use std::net::IpAddr;
@@ -206,9 +206,9 @@ async fn event_loop(shell: &Rc<Shell>, open: &mut Open, log: &Log) -> anyhow::Re
             () = tokio::time::sleep_until(next) => {
                 next = tokio::time::Instant::now() + shell.tick();
             }
-            ask = open.signals.next() => match ask {
-                Ask::Stop => shell.event(OsdEvent::Shutdown),
-                Ask::Reopen => log.reopen(),
+            signal = open.signals.next() => match signal {
+                DaemonSignal::Stop => shell.event(OsdEvent::Shutdown),
+                DaemonSignal::Reopen => log.reopen(),
             },
         }
     }
@@ -228,7 +228,7 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
             for name in names {
                 let Some(value) = config.borrow().get(name) else { continue };
                 let set = serde_json::json!({ "prefix": "config set", "var": name, "val": value });
-                match ask(&shell, set) {
+                match run_command(&shell, set) {
                     // Options that the core does not know, or that it takes at a start only, are the
                     // process's own.
                     (0 | ENOENT | EPERM, _) => {}
@@ -242,8 +242,8 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
             Ok(())
         })
     };
-    let way = Way { on_change, ..Way::of_table() };
-    process.register_common(Rc::new(PerfCounters::new), way);
+    let observer = ConfigObserver { on_change, ..ConfigObserver::of_table() };
+    process.register_common(Rc::new(PerfCounters::new), observer);
     let dir = std::path::PathBuf::from(process.config.borrow().str("osd_data"));
     let smart = "smart name=devid,type=CephString,req=false";
     process.admin.register(smart, "probe OSD devices for SMART data.", move |cmd| {
@@ -265,13 +265,13 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
     ] {
         let shell = Rc::downgrade(shell);
         process.admin.register(prefix, help, move |cmd| match shell.upgrade() {
-            Some(shell) => ask(&shell, cmd.clone()),
+            Some(shell) => run_command(&shell, cmd.clone()),
             None => (108, "stopping".to_owned()),
         });
     }
 }
 
-fn ask(shell: &Shell, cmd: serde_json::Value) -> (i32, String) {
+fn run_command(shell: &Shell, cmd: serde_json::Value) -> (i32, String) {
     // The core answers while it handles the event, so the answer is there.
     match shell.command(cmd).try_recv() {
         Ok((0, _, out)) => (0, String::from_utf8_lossy(&out).into_owned()),

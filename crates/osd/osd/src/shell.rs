@@ -17,7 +17,7 @@ use msgr::auth::{ClientAuth, ServerAuth};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MsgHold};
 use osd_core::{LogLevel, Net, OsdCore, OsdEffect, OsdEvent, Peer, SessionId};
 use runtime::idle::IdleMemory;
-use runtime::program::answer_told;
+use runtime::program::answer_tell;
 use runtime::{Process, StepDetector, System, Turns};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -104,7 +104,7 @@ pub struct Shell {
     stopped: RefCell<Option<Stopped>>,
     process: OnceCell<Process>,
     /// Commands by `tell` that the process answers: session, tid and text.
-    told: Turns<(SessionId, u64, String)>,
+    tell_commands: Turns<(SessionId, u64, String)>,
     /// Wakes the loop when it has to stop or to tick sooner.
     pub changed: Notify,
     /// Wakes [`Shell::flush_turns`].
@@ -150,7 +150,7 @@ impl Shell {
             next_chores: Cell::new(Duration::ZERO),
             stopped: RefCell::new(None),
             process: OnceCell::new(),
-            told: Turns::default(),
+            tell_commands: Turns::default(),
             changed: Notify::new(),
             turn_end: Rc::new(Notify::new()),
             flush_wanted: Cell::new(false),
@@ -284,8 +284,8 @@ impl Shell {
             }
             self.effects.replace(effects);
         }
-        while let Some((session, tid, command)) = self.told.next() {
-            self.answer_told(session, tid, &command);
+        while let Some((session, tid, command)) = self.tell_commands.next() {
+            self.answer_tell(session, tid, &command);
         }
     }
 
@@ -312,9 +312,9 @@ impl Shell {
         self.gather(OsdEvent::Configured(e.finish()));
     }
 
-    fn answer_told(&self, session: SessionId, tid: u64, command: &str) {
+    fn answer_tell(&self, session: SessionId, tid: u64, command: &str) {
         let Some(conn) = self.sessions.borrow().get(&session).cloned() else { return };
-        let m = answer_told(self.process.get(), command);
+        let m = answer_tell(self.process.get(), command);
         self.holds.borrow_mut().remove(&(session, tid));
         conn.send(Message::new(&m, conn.features()).with_tid(tid));
     }
@@ -367,7 +367,7 @@ impl Shell {
                 }
             }
             OsdEffect::Tell { session, tid, command } => {
-                self.told.add((session, tid, command));
+                self.tell_commands.add((session, tid, command));
             }
             OsdEffect::Config(values) => {
                 if let Some(p) = self.process.get() {

@@ -51,8 +51,12 @@ pub fn answer(
     let nothing = PgInfo::new(pgid);
     match msg {
         PgMsg::QueryInfo(_) if from_primary => {
-            let rests = leases.rests(mono, |_, _| true);
-            Absent::Reply(PgMsg::Notify(Notify { info: nothing, past_intervals: Vec::new(), rests }))
+            let remaining = leases.remaining(mono, |_, _| true);
+            Absent::Reply(PgMsg::Notify(Notify {
+                info: nothing,
+                past_intervals: Vec::new(),
+                rests: remaining,
+            }))
         }
         PgMsg::QueryLog(_) | PgMsg::Rewind(_) if from_primary => Absent::Reply(PgMsg::Log(LogReply {
             info: nothing,

@@ -5,7 +5,7 @@
 //! primaries ignore all intervals before that epoch.
 
 use crate::api::{PgCtx, PgEffect};
-use crate::lease::Rests;
+use crate::lease::RemainingLeases;
 use crate::map::Member;
 use crate::merge;
 use crate::msg::{Activate, ActivateAck, PgMsg, Remove, Share};
@@ -64,7 +64,7 @@ impl Pg {
     }
 
     /// Sends a member the log entries that it lacks. Their objects are recovered later.
-    pub(crate) fn activate_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member, old_leases: Rests) {
+    pub(crate) fn activate_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member, old_leases: RemainingLeases) {
         let Some(peer_info) = self.primary.peer_info.get(&peer) else {
             panic!("osd.{peer} is a member of pg {} and was never heard", self.pgid)
         };
@@ -150,14 +150,14 @@ impl Pg {
         }
 
         self.queue_snap_trims();
-        self.look_for_unfound(ctx);
+        self.search_for_unfound(ctx);
         self.kick_recovery(ctx);
         self.resume(ctx);
     }
 
     pub(crate) fn share_history(&mut self, ctx: &mut PgCtx<'_>, clean: bool) {
         let stable_to = self.stable_for_members(ctx);
-        self.primary.told_stable = stable_to;
+        self.primary.sent_stable = stable_to;
 
         let share = Share {
             history: self.info.history.clone(),
@@ -197,7 +197,7 @@ impl Pg {
         let (wanted, _) = self.choose_acting(self.whoami, true);
         if !self.acting().eq(wanted.iter().copied()) {
             self.primary.wanted_acting = Some(wanted);
-            self.ask_pg_temp(ctx);
+            self.request_pg_temp(ctx);
             return;
         }
 

@@ -7,7 +7,7 @@ use crate::lease::Leases;
 use crate::map::{ClusterMap, Member};
 use crate::msg::PgMsg;
 use crate::reservations::Reservations;
-use crate::room::Rooms;
+use crate::space::SpaceReservations;
 use bytes::Bytes;
 use levels::StorageLevel;
 use messages::OsdOp;
@@ -132,8 +132,8 @@ pub enum PgEvent {
     Tick,
     /// Some OSD has granted us a lease since [`PgEffect::NeedLease`].
     LeaseRenewed,
-    /// There may be room for what waits since [`PgEffect::NeedRoom`].
-    RoomPromised,
+    /// There may be room for what waits since [`PgEffect::NeedSpace`].
+    SpaceReserved,
     /// An [`objstore::Fetch`] of this PG's collection is no longer pending.
     Fetched,
     /// Background jobs may go on after [`PgEffect::NeedBudget`].
@@ -214,9 +214,9 @@ pub enum PgEffect {
     },
     /// Clients wait because these OSDs' leases have ended: ping them, then say [`PgEvent::LeaseRenewed`].
     NeedLease(Vec<OsdId>),
-    /// Changes wait for room, here or at members (who are in [`Rooms::questions`]): say
-    /// [`PgEvent::RoomPromised`] when some is promised.
-    NeedRoom,
+    /// Changes wait for room, here or at members (who are in [`SpaceReservations::questions`]): say
+    /// [`PgEvent::SpaceReserved`] when some is promised.
+    NeedSpace,
     /// A background job waits for the I/O budget: give it to [`Budget::enqueue`].
     NeedBudget(BudgetRequest),
     /// The monitors must record that we are alive in this epoch before we can activate (`osd_alive`).
@@ -276,7 +276,7 @@ pub struct PgCtx<'a> {
     /// Leases of the OSD, shared by its PGs.
     pub leases: &'a mut Leases,
     /// Promises of room, shared by its PGs.
-    pub rooms: &'a mut Rooms,
+    pub space: &'a mut SpaceReservations,
     /// The I/O budget of background jobs, shared by its PGs.
     pub budget: &'a mut Budget,
     /// The slots for recovery and backfill, shared by its PGs.

@@ -70,8 +70,8 @@ impl Pg {
         self.primary.peer_info.get_mut(&peer).expect("members were heard").last_backfill = HObject::MIN;
         self.primary.backfill_targets.insert(peer);
         self.primary.backfills.insert(peer, Target::new(HObject::MIN));
-        let rests = self.find_older(ctx);
-        self.activate_member(ctx, peer, rests);
+        let remaining = self.find_older(ctx);
+        self.activate_member(ctx, peer, remaining);
     }
 
     fn log_fallback(&self, ctx: &mut PgCtx<'_>, copy: Member, cause: &str, is_backfilled: bool) {

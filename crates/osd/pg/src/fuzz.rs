@@ -4,7 +4,7 @@ use crate::acks::PgAcks;
 use crate::info::PgInfo;
 use crate::msg::PgMessage;
 use crate::offline::{ExportReader, ExportWriter, Record};
-use crate::room::RoomNote;
+use crate::space::SpaceMessage;
 use bytes::Bytes;
 use messages::{Message, Payload};
 
@@ -30,9 +30,9 @@ pub fn fuzz_pg_acks(data: &[u8]) {
         let again = Message::new(&m, denc::Features::ALL);
         assert_eq!(again.decode::<PgAcks>().as_ref(), Ok(&m));
     }
-    if let Ok(m) = RoomNote::decode_parts(&msg) {
+    if let Ok(m) = SpaceMessage::decode_parts(&msg) {
         let again = Message::new(&m, denc::Features::ALL);
-        assert_eq!(again.decode::<RoomNote>().as_ref(), Ok(&m));
+        assert_eq!(again.decode::<SpaceMessage>().as_ref(), Ok(&m));
     }
 }
 /// Stored metadata.

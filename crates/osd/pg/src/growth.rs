@@ -1,6 +1,6 @@
 //! Changes that need room: this module says how much room each one takes, and keeps those that wait for it.
 //!
-//! A client's change runs only when every copy has promised room for it ([`crate::Rooms`]). Until then it
+//! A client's change runs only when every copy has promised room for it ([`crate::SpaceReservations`]). Until then it
 //! waits, and so do later requests to the same object. Meanwhile the OSD that lacks room reports that it is
 //! full. The map then shows the pool as full, and clients hold their writes back. The requests that waited
 //! here are answered as that map demands. Deletions that free space never wait.
@@ -13,11 +13,11 @@ use crate::fullness::Fullness;
 use crate::log::LogEntry;
 use crate::map::Member;
 use crate::merge::is_backfilled;
-use crate::msg::{NoRoom, PgMsg, Push};
+use crate::msg::{NoSpace, PgMsg, Push};
 use crate::persist::{MetaDelta, temp_object};
 use crate::pg::Pg;
 use crate::primary_state::How;
-use crate::room::Cost;
+use crate::space::Cost;
 use crate::wait_state::Wait;
 use objstore::{ObjectStore, Transaction, TxnOp, UNIT_BYTES};
 use std::sync::Arc;
@@ -83,27 +83,27 @@ impl Pg {
     }
     /// True when we and all members that get its data have room for a change. Those that have not promised it
     /// will be asked.
-    pub(crate) fn has_room(&mut self, ctx: &mut PgCtx<'_>, cost: Cost, entries: &[LogEntry]) -> bool {
+    pub(crate) fn has_space(&mut self, ctx: &mut PgCtx<'_>, cost: Cost, entries: &[LogEntry]) -> bool {
         if cost.bytes == 0 {
             return true;
         }
-        let mut all = ctx.rooms.has_own(ctx.store.statfs().available, cost);
+        let mut all = ctx.space.has_own(ctx.store.statfs().available, cost);
         if !all {
-            ctx.store.make_room();
+            ctx.store.reclaim_space();
         }
         let members = &self.primary.members;
         for peer in members.iter().filter(|peer| self.gets_data(**peer, entries)) {
             let shards = members.iter().filter(|other| other.osd == peer.osd).count() as u64;
             let cost = Cost { bytes: cost.bytes * shards, ..cost };
             // Each is asked, not only the first that lacks some.
-            all &= ctx.rooms.may_send(peer.osd, self.map.up_from(peer.osd), cost);
+            all &= ctx.space.may_send(peer.osd, self.map.up_from(peer.osd), cost);
         }
         all
     }
 
     /// The op comes back when there is room, or when a map says how full the pool is.
-    pub(crate) fn wait_for_room(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> Option<Wait> {
-        ctx.out.push(PgEffect::NeedRoom);
+    pub(crate) fn wait_for_space(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> Option<Wait> {
+        ctx.out.push(PgEffect::NeedSpace);
         // A missing promise is no lack of room: the member may not have been asked yet. Only the map tells.
         let mut copies = self.primary.members.iter().chain([&self.whoami]);
         let is_full = copies.any(|peer| self.map.fullness(peer.osd) == Fullness::Full);
@@ -111,11 +111,11 @@ impl Pg {
             self.refuse(ctx, op, Errno::ENOSPC);
             return None;
         }
-        self.primary.lacking_room.insert(op.oid.head());
-        Some(Wait::Room)
+        self.primary.waiting_for_space.insert(op.oid.head());
+        Some(Wait::Space)
     }
-    pub(crate) fn retry_for_room(&mut self, ctx: &mut PgCtx<'_>) {
-        for head in std::mem::take(&mut self.primary.lacking_room) {
+    pub(crate) fn retry_for_space(&mut self, ctx: &mut PgCtx<'_>) {
+        for head in std::mem::take(&mut self.primary.waiting_for_space) {
             self.object_ready(ctx, &head);
         }
     }
@@ -130,26 +130,26 @@ impl Pg {
             data + p.omap.iter().map(|(k, v)| (k.len() + v.len()) as u64 + 96).sum::<u64>() + UNIT_BYTES;
         let fs = ctx.store.statfs();
         let limit = if p.backfill { Fullness::Backfill } else { Fullness::Full };
-        let too_full = self.map.ratios().level(&fs, more) >= limit || more > ctx.rooms.free(fs.available);
+        let too_full = self.map.ratios().level(&fs, more) >= limit || more > ctx.space.free(fs.available);
         if too_full {
-            ctx.store.make_room();
+            ctx.store.reclaim_space();
             if !p.backfill {
-                ctx.rooms.refuse(more);
+                ctx.space.refuse(more);
             }
         }
         too_full
     }
     /// `peer` (maybe we) refuses pieces of objects for a while.
-    pub(crate) fn note_no_room(&mut self, ctx: &PgCtx<'_>, peer: Member) {
-        self.primary.without_room.insert(peer, ctx.mono + AGAIN);
+    pub(crate) fn note_no_space(&mut self, ctx: &PgCtx<'_>, peer: Member) {
+        self.primary.out_of_space.insert(peer, ctx.mono + AGAIN);
     }
     /// True when `peer` takes no pieces now, by its own word or by the map's.
-    pub(crate) fn is_without_room(&self, peer: Member, backfill: bool) -> bool {
+    pub(crate) fn is_out_of_space(&self, peer: Member, backfill: bool) -> bool {
         let limit = if backfill { Fullness::Backfill } else { Fullness::Full };
-        self.primary.without_room.contains_key(&peer) || self.map.fullness(peer.osd) >= limit
+        self.primary.out_of_space.contains_key(&peer) || self.map.fullness(peer.osd) >= limit
     }
-    pub(crate) fn on_no_room(&mut self, ctx: &mut PgCtx<'_>, from: Member, n: NoRoom) {
-        self.note_no_room(ctx, from);
+    pub(crate) fn on_no_space(&mut self, ctx: &mut PgCtx<'_>, from: Member, n: NoSpace) {
+        self.note_no_space(ctx, from);
         if self.primary.backfills.get_mut(&from).is_some_and(|t| t.has(&n.oid)) {
             return self.backfill_again(ctx, from);
         }
@@ -172,8 +172,8 @@ impl Pg {
         }
         if self.is_primary() {
             self.primary.recovering.remove(&p.oid);
-            return self.note_no_room(ctx, self.whoami);
+            return self.note_no_space(ctx, self.whoami);
         }
-        self.send(ctx, from, PgMsg::NoRoom(NoRoom { oid: p.oid.clone(), version: p.version }));
+        self.send(ctx, from, PgMsg::NoSpace(NoSpace { oid: p.oid.clone(), version: p.version }));
     }
 }

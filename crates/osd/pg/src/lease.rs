@@ -21,54 +21,54 @@ use std::time::Duration;
 use types::{Epoch, OsdId};
 
 /// Promises in one message; more are told as one that covers them all.
-const RESTS_MAX: usize = 1024;
-/// In a [`Rest`]: anyone.
+const REMAINING_MAX: usize = 1024;
+/// In a [`RemainingLease`]: anyone.
 const ANYONE: OsdId = OsdId(-1);
 
 /// The rest of a promise, as it travels.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Rest {
+pub struct RemainingLease {
     /// To whom; -1: to anyone, on maps up to `epoch` (a process that started does not know what the one
     /// before it said).
     pub osd: OsdId,
     /// The map on which it was given.
     pub epoch: Epoch,
     /// It lasts so long from when this was sent.
-    pub rest_ms: u32,
+    pub remaining_ms: u32,
 }
 
 /// The rest of an OSD's promises.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Rests(pub Vec<Rest>);
+pub struct RemainingLeases(pub Vec<RemainingLease>);
 
-impl Rests {
+impl RemainingLeases {
     /// As times of the receiver's clock.
-    pub(crate) fn received(&self, mono: Duration) -> Vec<Promise> {
+    pub(crate) fn received(&self, mono: Duration) -> Vec<LeaseGrant> {
         let at = |ms: u32| mono.saturating_add(Duration::from_millis(ms.into()));
-        self.0.iter().map(|r| Promise { osd: r.osd, epoch: r.epoch, until: at(r.rest_ms) }).collect()
+        self.0.iter().map(|r| LeaseGrant { osd: r.osd, epoch: r.epoch, until: at(r.remaining_ms) }).collect()
     }
 }
-impl Encode for Rests {
+impl Encode for RemainingLeases {
     fn encode(&self, e: &mut Encoder) {
         e.count(self.0.len());
         for r in &self.0 {
             e.put(&r.osd);
             e.put(&r.epoch);
-            e.u32(r.rest_ms);
+            e.u32(r.remaining_ms);
         }
     }
 }
-impl Decode for Rests {
+impl Decode for RemainingLeases {
     const MIN_SIZE: usize = 4;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let n = d.count("lease rests", 12)?;
-        if n > RESTS_MAX {
+        if n > REMAINING_MAX {
             return Err(DencError::Invalid { what: "lease rests", value: n as u64 });
         }
-        let one = |d: &mut Decoder<'_>| -> Result<Rest, DencError> {
-            Ok(Rest { osd: d.get()?, epoch: d.get()?, rest_ms: d.u32()? })
+        let one = |d: &mut Decoder<'_>| -> Result<RemainingLease, DencError> {
+            Ok(RemainingLease { osd: d.get()?, epoch: d.get()?, remaining_ms: d.u32()? })
         };
-        (0..n).map(|_| one(d)).collect::<Result<Vec<_>, _>>().map(Rests)
+        (0..n).map(|_| one(d)).collect::<Result<Vec<_>, _>>().map(RemainingLeases)
     }
 }
 
@@ -79,14 +79,14 @@ pub(crate) fn millis(d: Duration) -> u32 {
 
 /// A promise on our clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Promise {
+pub(crate) struct LeaseGrant {
     pub osd: OsdId,
     pub epoch: Epoch,
     pub until: Duration,
 }
 /// Until when `osd`, as primary of the interval `first..=last`, may count on these promises.
-pub(crate) fn bound(promises: &[Promise], osd: OsdId, first: Epoch, last: Epoch) -> Duration {
-    promises
+pub(crate) fn bound(grants: &[LeaseGrant], osd: OsdId, first: Epoch, last: Epoch) -> Duration {
+    grants
         .iter()
         .filter(|p| match p.osd {
             ANYONE => first <= p.epoch,
@@ -125,12 +125,12 @@ pub struct Leases {
     duration: Duration,
     epoch: Epoch,
     peers: BTreeMap<OsdId, Peer>,
-    promised: BTreeMap<OsdId, BTreeMap<Epoch, Duration>>,
+    granted: BTreeMap<OsdId, BTreeMap<Epoch, Duration>>,
     /// Promises that an earlier process of this OSD may have made, to anyone, on maps up to this epoch.
     forgotten: Option<(Epoch, Duration)>,
     /// The newest map that each OSD has spoken of: what it did in intervals that ended before, it does no
     /// more.
-    seen: BTreeMap<OsdId, Epoch>,
+    newest_epoch: BTreeMap<OsdId, Epoch>,
 }
 
 impl Leases {
@@ -173,12 +173,12 @@ impl Leases {
     /// `osd` speaks, on map `epoch`. Maps are durable before anybody hears of them, so a later process is no
     /// further back.
     pub fn heard(&mut self, osd: OsdId, epoch: Epoch) {
-        let seen = self.seen.entry(osd).or_default();
-        *seen = epoch.max(*seen);
+        let newest_epoch = self.newest_epoch.entry(osd).or_default();
+        *newest_epoch = epoch.max(*newest_epoch);
     }
     /// `osd` has a map that is newer than the interval that lasted until `last`.
     pub(crate) fn has_left(&self, osd: OsdId, last: Epoch) -> bool {
-        self.seen.get(&osd).is_some_and(|e| *e > last)
+        self.newest_epoch.get(&osd).is_some_and(|e| *e > last)
     }
 
     // ---- what we are granted ----------------------------------------------------------------------------
@@ -205,12 +205,12 @@ impl Leases {
             self.peers.entry(*osd).or_insert(Peer { up_from: *up_from, ..Peer::default() });
         }
     }
-    /// How long a promise may be counted on that was asked for at `asked` and given for `promised`. A little
+    /// How long a promise may be counted on that was asked for at `requested_at` and given for `granted`. A little
     /// less than that, because clocks do not run alike; and not longer than we would promise, so that a peer
     /// cannot stretch it.
-    pub fn usable_until(&self, asked: Duration, promised: Duration) -> Duration {
-        let d = promised.min(self.duration);
-        asked + (d - d / 200)
+    pub fn usable_until(&self, requested_at: Duration, granted: Duration) -> Duration {
+        let d = granted.min(self.duration);
+        requested_at + (d - d / 200)
     }
     /// `osd`, on map `epoch`, has promised until `until`; true when it is of use at once.
     pub fn granted(&mut self, osd: OsdId, epoch: Epoch, until: Duration) -> bool {
@@ -232,13 +232,13 @@ impl Leases {
     // ---- what we have promised --------------------------------------------------------------------------
 
     /// We are about to answer `osd`: how long the promise in it lasts. It is remembered.
-    pub fn promise(&mut self, osd: OsdId, mono: Duration) -> Duration {
+    pub fn grant(&mut self, osd: OsdId, mono: Duration) -> Duration {
         self.learn(osd, self.epoch, mono + self.duration, mono);
         self.duration
     }
     /// `osd` may have a promise until `until`, given on map `epoch` by us or by others.
     pub(crate) fn learn(&mut self, osd: OsdId, epoch: Epoch, until: Duration, mono: Duration) {
-        let to = self.promised.entry(osd).or_default();
+        let to = self.granted.entry(osd).or_default();
         to.retain(|_, until| *until > mono);
         let at = to.entry(epoch).or_default();
         *at = until.max(*at);
@@ -247,30 +247,34 @@ impl Leases {
         }
     }
     /// All promises that last.
-    pub(crate) fn promises(&self, mono: Duration) -> Vec<Promise> {
-        let forgotten = self.forgotten.map(|(epoch, until)| Promise { osd: ANYONE, epoch, until });
-        self.promised
+    pub(crate) fn grants(&self, mono: Duration) -> Vec<LeaseGrant> {
+        let forgotten = self.forgotten.map(|(epoch, until)| LeaseGrant { osd: ANYONE, epoch, until });
+        self.granted
             .iter()
             .flat_map(|(osd, all)| all.iter().map(|(epoch, until)| (*osd, *epoch, *until)))
-            .map(|(osd, epoch, until)| Promise { osd, epoch, until })
+            .map(|(osd, epoch, until)| LeaseGrant { osd, epoch, until })
             .chain(forgotten)
             .filter(|p| p.until > mono)
             .collect()
     }
     /// The rest of those promises for which `of_interest` is true, for a message that leaves now.
-    pub(crate) fn rests(&self, mono: Duration, of_interest: impl Fn(OsdId, Epoch) -> bool) -> Rests {
-        let mut all: Vec<Rest> = self
-            .promises(mono)
+    pub(crate) fn remaining(
+        &self,
+        mono: Duration,
+        of_interest: impl Fn(OsdId, Epoch) -> bool,
+    ) -> RemainingLeases {
+        let mut all: Vec<RemainingLease> = self
+            .grants(mono)
             .into_iter()
             .filter(|p| p.osd == ANYONE || of_interest(p.osd, p.epoch))
-            .map(|p| Rest { osd: p.osd, epoch: p.epoch, rest_ms: millis(p.until - mono) })
+            .map(|p| RemainingLease { osd: p.osd, epoch: p.epoch, remaining_ms: millis(p.until - mono) })
             .collect();
-        if all.len() > RESTS_MAX {
+        if all.len() > REMAINING_MAX {
             let epoch = all.iter().map(|r| r.epoch).max().unwrap_or_default();
-            let rest_ms = all.iter().map(|r| r.rest_ms).max().unwrap_or_default();
-            all = vec![Rest { osd: ANYONE, epoch, rest_ms }];
+            let remaining_ms = all.iter().map(|r| r.remaining_ms).max().unwrap_or_default();
+            all = vec![RemainingLease { osd: ANYONE, epoch, remaining_ms }];
         }
-        Rests(all)
+        RemainingLeases(all)
     }
 }
 
@@ -326,15 +330,15 @@ mod tests {
     #[test]
     fn a_promise_binds_the_interval_that_its_map_was_in() {
         let mut l = one_peer(10);
-        l.promise(P, secs(100));
+        l.grant(P, secs(100));
         l.set_epoch(Epoch(20));
-        l.promise(P, secs(110));
-        let all = l.promises(secs(110));
+        l.grant(P, secs(110));
+        let all = l.grants(secs(110));
         assert_eq!(bound(&all, P, Epoch(5), Epoch(19)), secs(116));
         assert_eq!(bound(&all, P, Epoch(5), Epoch(20)), secs(126));
         assert_eq!(bound(&all, P, Epoch(11), Epoch(19)), Duration::ZERO);
         assert_eq!(bound(&all, OsdId(3), Epoch(5), Epoch(19)), Duration::ZERO);
-        assert_eq!(l.promises(secs(120)).len(), 1, "what has ended is not told");
+        assert_eq!(l.grants(secs(120)).len(), 1, "what has ended is not told");
     }
 
     #[test]
@@ -351,26 +355,27 @@ mod tests {
     fn a_process_that_started_does_not_know_what_was_promised_before() {
         let mut l = one_peer(10);
         l.started(Epoch(10), secs(50));
-        let told = l.rests(secs(60), |_, _| false);
-        let theirs = told.received(secs(1000));
+        let remaining = l.remaining(secs(60), |_, _| false);
+        let theirs = remaining.received(secs(1000));
         assert_eq!(bound(&theirs, OsdId(7), Epoch(10), Epoch(10)), secs(1006));
         assert_eq!(
             bound(&theirs, OsdId(7), Epoch(11), Epoch(12)),
             Duration::ZERO,
             "it began after the start"
         );
-        assert!(l.rests(secs(66), |_, _| true).0.is_empty());
+        assert!(l.remaining(secs(66), |_, _| true).0.is_empty());
     }
 
     #[test]
     fn rests_travel_and_their_number_is_bounded() {
         let mut l = one_peer(10);
         (0..2000).for_each(|e| l.learn(P, Epoch(e), secs(20), secs(10)));
-        let told = l.rests(secs(10), |_, _| true);
-        assert_eq!(told.0, [Rest { osd: ANYONE, epoch: Epoch(1999), rest_ms: 10_000 }]);
-        let bytes = denc::to_bytes(&told, denc::Features::ALL);
-        assert_eq!(denc::from_bytes_exact::<Rests>(&bytes), Ok(told));
-        let many = denc::to_bytes(&Rests(vec![Rest::default(); 1025]), denc::Features::ALL);
-        assert!(denc::from_bytes_exact::<Rests>(&many).is_err());
+        let remaining = l.remaining(secs(10), |_, _| true);
+        assert_eq!(remaining.0, [RemainingLease { osd: ANYONE, epoch: Epoch(1999), remaining_ms: 10_000 }]);
+        let bytes = denc::to_bytes(&remaining, denc::Features::ALL);
+        assert_eq!(denc::from_bytes_exact::<RemainingLeases>(&bytes), Ok(remaining));
+        let many =
+            denc::to_bytes(&RemainingLeases(vec![RemainingLease::default(); 1025]), denc::Features::ALL);
+        assert!(denc::from_bytes_exact::<RemainingLeases>(&many).is_err());
     }
 }

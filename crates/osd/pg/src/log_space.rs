@@ -50,7 +50,7 @@ impl Pg {
             return None;
         }
 
-        let spare = ctx.rooms.spare(&fs);
+        let spare = ctx.space.spare(&fs);
         let disk_share = fs.total / fs.collections.max(1);
         let reserve_share = fs.reserve / fs.collections.max(1);
         let entry_share = if spare < fs.reserve { reserve_share } else { disk_share };
@@ -98,8 +98,8 @@ impl Pg {
             return u64::MAX;
         }
         let fs = ctx.store.statfs();
-        let share = ctx.rooms.spare(&fs) / 2 / fs.collections.max(1);
-        let unpromised = ctx.rooms.free(fs.available).min(fs.available);
+        let share = ctx.space.spare(&fs) / 2 / fs.collections.max(1);
+        let unpromised = ctx.space.free(fs.available).min(fs.available);
         share.max(unpromised / 4)
     }
 
@@ -118,7 +118,7 @@ impl Pg {
     /// True when there is space for the records of so many more missing objects.
     pub(crate) fn has_space_for_missing_objects(&self, ctx: &PgCtx<'_>, count: usize) -> bool {
         let fs = ctx.store.statfs();
-        let above_half_reserve = ctx.rooms.spare(&fs).saturating_sub(fs.reserve / 2);
+        let above_half_reserve = ctx.space.spare(&fs).saturating_sub(fs.reserve / 2);
         count as u64 * MISSING_BYTES <= above_half_reserve.max(self.peering_allowance(ctx))
     }
 

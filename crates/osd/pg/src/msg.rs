@@ -7,7 +7,7 @@
 
 use crate::info::{PastInterval, PgCounters, PgHistory, PgInfo, record};
 use crate::jobs::scrub::messages as scrub;
-use crate::lease::Rests;
+use crate::lease::RemainingLeases;
 use crate::log::{LogDup, LogEntry};
 use crate::missing::Missing;
 use bytes::{Bytes, BytesMut};
@@ -79,7 +79,7 @@ pub enum PgMsg {
     /// The piece arrived; the last one is durable.
     PushAck(PushAck),
     /// The receiver of a piece is too full for it.
-    NoRoom(NoRoom),
+    NoSpace(NoSpace),
     /// Primary asks a backfill target for its objects in a range.
     Scan(Scan),
     /// Answer to [`PgMsg::Scan`].
@@ -128,7 +128,7 @@ record! {
         /// Its past intervals.
         past_intervals: Vec<PastInterval>,
         /// The rest of the promises that its OSD gave to primaries of those.
-        rests: Rests,
+        rests: RemainingLeases,
     }
 }
 record! {
@@ -164,7 +164,7 @@ record! {
         /// Where the receiver's copy is complete up to, when `!reset`.
         last_backfill: HObject,
         /// Older primaries that the sender waits for.
-        rests: Rests,
+        rests: RemainingLeases,
     }
 }
 record! {
@@ -212,8 +212,8 @@ pub struct RepOp {
     pub counters: PgCounters,
     /// `last_user_version` after the change.
     pub last_user_version: u64,
-    /// Bytes of room that the receiver has promised for it ([`crate::Rooms`]).
-    pub room: u64,
+    /// Bytes of room that the receiver has promised for it ([`crate::SpaceReservations`]).
+    pub reserved_bytes: u64,
     /// As in [`Share`].
     pub stable_to: EVersion,
 }
@@ -296,8 +296,8 @@ record! {
     }
 }
 record! {
-    /// See [`PgMsg::NoRoom`].
-    NoRoom, "pg push refused" {
+    /// See [`PgMsg::NoSpace`].
+    NoSpace, "pg push refused" {
         /// The object.
         oid: HObject,
         /// Its version.
@@ -453,7 +453,7 @@ impl RepOp {
             e.put(&self.trim_to);
             e.put(&self.counters);
             e.u64(self.last_user_version);
-            e.u64(self.room);
+            e.u64(self.reserved_bytes);
             e.put(&self.stable_to);
         });
     }
@@ -462,8 +462,9 @@ impl RepOp {
         let (seq, entries, meta) = (d.u64()?, d.get()?, d.blob()?);
         let txn = Transaction::decode_split(&meta, data)?;
         let (trim_to, counters, last_user_version) = (d.get()?, d.get()?, d.u64()?);
-        let (room, stable_to) = if version >= 2 { (d.u64()?, d.get()?) } else { (0, EVersion::ZERO) };
-        Ok(RepOp { seq, entries, txn, trim_to, counters, last_user_version, room, stable_to })
+        let (reserved_bytes, stable_to) =
+            if version >= 2 { (d.u64()?, d.get()?) } else { (0, EVersion::ZERO) };
+        Ok(RepOp { seq, entries, txn, trim_to, counters, last_user_version, reserved_bytes, stable_to })
     }
 }
 impl Push {
@@ -563,7 +564,7 @@ tags! {
         5 Activate(Activate) V1, 6 ActivateAck(ActivateAck) V1, 7 Share(Share) V1, 9 RepOpAck(RepOpAck) V1,
         10 Pull(Pull) V1, 11 PullMiss(PullMiss) V1, 13 PushAck(PushAck) V1, 14 Scan(Scan) V1,
         15 ScanReply(ScanReply) V1, 16 BackfillProgress(BackfillProgress) V1, 17 Remove(Remove) V1,
-        18 NoRoom(NoRoom) V1,
+        18 NoSpace(NoSpace) V1,
         40 Reserve(Reserve) V2, 41 ReserveReply(ReserveReply) V2, 42 Release(Release) V2, 43 Pause(Pause) V2,
         30 ScrubReserve(scrub::ScrubReserve) V2, 31 ScrubGrant(scrub::ScrubGrant) V2,
         32 ScrubRelease(scrub::ScrubRelease) V2, 33 ScrubScan(scrub::ScrubScan) V2,

@@ -109,21 +109,21 @@ impl Pg {
         self.primary.peer_info.retain(|peer, _| still_up.contains(peer));
         self.primary.strays.retain(|peer| still_up.contains(peer));
         self.primary.peer_missing.clear();
-        self.primary.asked.clear();
+        self.primary.queried.clear();
 
-        self.ask_infos(ctx);
+        self.query_infos(ctx);
         // There may be nobody to wait for.
         self.got_info(ctx);
     }
 
-    fn ask_infos(&mut self, ctx: &mut PgCtx<'_>) {
+    fn query_infos(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary.prior = self.build_prior();
 
         for peer in self.primary.prior.probe.clone() {
             if self.primary.peer_info.contains_key(&peer) {
                 continue;
             }
-            let is_first_query = self.primary.asked.insert(peer);
+            let is_first_query = self.primary.queried.insert(peer);
             if is_first_query {
                 let query = QueryInfo { history: self.info.history.clone() };
                 self.send(ctx, peer, PgMsg::QueryInfo(query));
@@ -134,7 +134,7 @@ impl Pg {
     /// Takes a copy's info. Each copy sends it when an interval begins, and again when it is asked.
     pub(crate) fn on_notify(&mut self, ctx: &mut PgCtx<'_>, from: Member, notify: Notify) {
         self.primary.notified.insert(from);
-        self.heard_promises(ctx, from.osd, &notify.rests);
+        self.on_remaining_leases(ctx, from.osd, &notify.rests);
 
         if matches!(self.state, PgState::Activating | PgState::Active) {
             return self.on_late_notify(ctx, from, notify.info);
@@ -166,7 +166,7 @@ impl Pg {
             PgState::GetInfo => {
                 // With a newer `last_epoch_started`, fewer intervals matter.
                 if self.info.history != old_history {
-                    self.ask_infos(ctx);
+                    self.query_infos(ctx);
                 }
                 self.got_info(ctx);
             }
@@ -185,7 +185,7 @@ impl Pg {
 
         self.primary.strays.insert(from);
         self.primary.peer_info.insert(from, info);
-        self.look_for_unfound(ctx);
+        self.search_for_unfound(ctx);
         self.purge_strays(ctx);
     }
 
@@ -335,7 +335,7 @@ impl Pg {
     }
 
     /// Asks for another primary if we lack objects and have no space for them (see [`Pg::choose_primary`]).
-    pub(crate) fn give_way(&mut self, ctx: &mut PgCtx<'_>) {
+    pub(crate) fn yield_primary(&mut self, ctx: &mut PgCtx<'_>) {
         let is_stuck = self.map.fullness(self.whoami.osd) >= Fullness::Full && !self.missing.is_empty();
         if self.state != PgState::Active || !is_stuck || self.primary.wanted_acting.is_some() {
             return;
@@ -348,7 +348,7 @@ impl Pg {
         };
         if !stays_primary {
             self.primary.wanted_acting = Some(wanted);
-            self.ask_pg_temp(ctx);
+            self.request_pg_temp(ctx);
         }
     }
 
@@ -382,7 +382,7 @@ impl Pg {
         if !self.acting().eq(wanted.iter().copied()) {
             self.state = PgState::WaitActingChange;
             self.primary.wanted_acting = Some(wanted);
-            self.ask_pg_temp(ctx);
+            self.request_pg_temp(ctx);
             return;
         }
 
@@ -407,7 +407,7 @@ impl Pg {
     }
 
     /// Asks the monitors for the acting set that we want, if there is one.
-    pub(crate) fn ask_pg_temp(&mut self, ctx: &mut PgCtx<'_>) {
+    pub(crate) fn request_pg_temp(&mut self, ctx: &mut PgCtx<'_>) {
         let Some(wanted) = &self.primary.wanted_acting else { return };
 
         let osds = if self.up().eq(wanted.iter().copied()) {
@@ -434,17 +434,17 @@ impl Pg {
         match self.state {
             PgState::GetLog if Some(from) == self.primary.auth => self.got_auth_log(ctx, from, reply),
 
-            PgState::GetMissing if self.primary.asked.contains(&from) => {
-                if self.ask_to_rewind(ctx, from, &reply) {
+            PgState::GetMissing if self.primary.queried.contains(&from) => {
+                if self.request_rewind(ctx, from, &reply) {
                     return;
                 }
-                self.primary.asked.remove(&from);
+                self.primary.queried.remove(&from);
                 self.proc_peer_log(from, reply);
                 self.got_missing(ctx);
             }
 
             PgState::Activating | PgState::Active if self.primary.strays.contains(&from) => {
-                if self.ask_to_rewind(ctx, from, &reply) {
+                if self.request_rewind(ctx, from, &reply) {
                     return;
                 }
                 if self.backend.striping().is_some() {
@@ -453,7 +453,7 @@ impl Pg {
                         bad_sources.remove(&from);
                     }
                 }
-                self.primary.asked.remove(&from);
+                self.primary.queried.remove(&from);
                 self.proc_peer_log(from, reply);
                 self.retry_unfound(ctx);
             }
@@ -558,7 +558,7 @@ impl Pg {
     /// Asks for the log of each member whose info does not show what it lacks.
     fn get_missing(&mut self, ctx: &mut PgCtx<'_>) {
         self.state = PgState::GetMissing;
-        self.primary.asked.clear();
+        self.primary.queried.clear();
 
         for peer in self.primary.members.clone() {
             let Some(info) = self.primary.peer_info.get(&peer) else { continue };
@@ -576,7 +576,7 @@ impl Pg {
             if starts_from_scratch || is_up_to_date {
                 self.primary.peer_missing.insert(peer, Missing::default());
             } else {
-                self.primary.asked.insert(peer);
+                self.primary.queried.insert(peer);
                 self.query_log(ctx, peer);
             }
         }
@@ -615,7 +615,7 @@ impl Pg {
 
     /// Leaves `GetMissing` if all logs have arrived.
     fn got_missing(&mut self, ctx: &mut PgCtx<'_>) {
-        if !self.primary.asked.is_empty() {
+        if !self.primary.queried.is_empty() {
             return;
         }
 
@@ -663,8 +663,8 @@ impl Pg {
                 self.check_sources(ctx);
                 self.resume(ctx);
                 // The pool may be full now, or no longer.
-                self.retry_for_room(ctx);
-                self.give_way(ctx);
+                self.retry_for_space(ctx);
+                self.yield_primary(ctx);
             }
             _ => {}
         }

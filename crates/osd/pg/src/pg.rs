@@ -322,7 +322,7 @@ impl Pg {
         if self.state == PgState::Gone {
             match event {
                 PgEvent::Committed(token) => self.committed(ctx, token),
-                PgEvent::Message { from, msg, .. } => ctx.rooms.arrived_with(from.osd, &msg),
+                PgEvent::Message { from, msg, .. } => ctx.space.arrived_with(from.osd, &msg),
                 PgEvent::Fetched | PgEvent::BudgetRefilled => self.removal_step(ctx),
                 _ => {}
             }
@@ -353,7 +353,7 @@ impl Pg {
             PgEvent::MarkUnfoundLost(mode) => self.begin_marking(ctx, mode),
             PgEvent::Tick => self.tick(ctx),
             PgEvent::LeaseRenewed => self.resume(ctx),
-            PgEvent::RoomPromised => self.retry_for_room(ctx),
+            PgEvent::SpaceReserved => self.retry_for_space(ctx),
             PgEvent::Fetched => self.fetched(ctx),
             PgEvent::BudgetRefilled => self.run_jobs(ctx),
             PgEvent::ReservationChanged => {
@@ -537,8 +537,8 @@ impl Pg {
             // Marked down while alive: sessions were cut, so what was said to or by us may be lost.
             self.reset_due = true;
         }
-        let asks = matches!(self.state, PgState::GetInfo | PgState::GetLog | PgState::GetMissing);
-        if asks
+        let is_querying = matches!(self.state, PgState::GetInfo | PgState::GetLog | PgState::GetMissing);
+        if is_querying
             && self.primary.prior.probe.iter().any(|peer| self.map.up_from(peer.osd) != map.up_from(peer.osd))
         {
             // Our question went to its earlier life. If the maps of its end and its start come together, the
@@ -677,7 +677,7 @@ impl Pg {
         if epoch > self.map.epoch() || self.reset_due {
             if self.held.len() >= self.cfg.held_messages_max {
                 // The sender waits for an answer that never comes; the next interval asks anew.
-                ctx.rooms.arrived_with(from.osd, &msg);
+                ctx.space.arrived_with(from.osd, &msg);
                 ctx.out.push(PgEffect::ClusterLog {
                     error: true,
                     text: format!(
@@ -709,7 +709,7 @@ impl Pg {
             return Some(msg);
         }
         // Once for each change, whatever becomes of it.
-        ctx.rooms.arrived_with(from.osd, &msg);
+        ctx.space.arrived_with(from.osd, &msg);
         if stale {
             return None;
         }
@@ -751,7 +751,7 @@ impl Pg {
             }
             PgMsg::PullMiss(m) if primary => self.on_pull_miss(ctx, from, m),
             PgMsg::PushAck(a) if primary => self.on_push_ack(ctx, from, a),
-            PgMsg::NoRoom(n) if primary => self.on_no_room(ctx, from, n),
+            PgMsg::NoSpace(n) if primary => self.on_no_space(ctx, from, n),
             PgMsg::ScanReply(s) if primary => self.on_scan_reply(ctx, from, s),
             _ => {} // from one who has no say in this interval
         }

@@ -15,9 +15,9 @@ use crate::log::{EntryKind, LogEntry, PastAnswer};
 use crate::map::PoolView;
 use crate::persist::{prepare_change, prepare_logged};
 use crate::pg::{Pg, PgState};
-use crate::primary_state::Then;
+use crate::primary_state::AfterCommit;
 use crate::replication::is_plain_removal;
-use crate::room::Cost;
+use crate::space::Cost;
 use crate::wait_state::{Request, Wait};
 use bytes::Bytes;
 use objstore::{Fetch, StoreError, attempt};
@@ -92,7 +92,7 @@ impl Pg {
             && write.version == past.version
             && let Some(reply) = write.reply.clone()
         {
-            write.then.push(Then::Reply(ClientReply { op: op.clone(), ..reply }, None));
+            write.then.push(AfterCommit::Reply(ClientReply { op: op.clone(), ..reply }, None));
             return;
         }
         assert!(past.version <= self.primary.committed_to, "an unanswered change of no op in flight");
@@ -331,13 +331,13 @@ impl Pg {
         }
 
         // No replica may refuse a write, so each must have reserved the space before it is sent.
-        if !self.has_room(ctx, cost, &outcome.entries) {
-            return self.wait_for_room(ctx, op);
+        if !self.has_space(ctx, cost, &outcome.entries) {
+            return self.wait_for_space(ctx, op);
         }
 
         match self.submit(ctx, outcome, Some((op.clone(), reply)), cost, Vec::new()) {
             Ok(()) => self.engine.use_notify_ids(notify_ids),
-            Err(StoreError::Full) => return self.wait_for_room(ctx, op),
+            Err(StoreError::Full) => return self.wait_for_space(ctx, op),
             Err(error) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: {error}", self.pgid))),
         }
         None
@@ -363,7 +363,7 @@ impl Pg {
         };
 
         match newest_seen.and_then(|seq| self.in_flight(seq)) {
-            Some(write) => write.then.push(Then::Reply(reply, after_commit)),
+            Some(write) => write.then.push(AfterCommit::Reply(reply, after_commit)),
             None => self.answer(ctx, reply, after_commit),
         }
     }
@@ -387,14 +387,14 @@ impl Pg {
             return;
         }
         match self.state {
-            PgState::WaitActingChange => self.ask_pg_temp(ctx),
+            PgState::WaitActingChange => self.request_pg_temp(ctx),
             PgState::WaitUpThru => ctx.out.push(PgEffect::RequestUpThru(self.interval())),
             PgState::Active => {
-                self.give_way(ctx);
-                self.ask_pg_temp(ctx);
+                self.yield_primary(ctx);
+                self.request_pg_temp(ctx);
                 self.forget_the_dead(ctx);
                 self.resume(ctx);
-                self.retry_for_room(ctx);
+                self.retry_for_space(ctx);
                 self.tell_stable(ctx);
                 // A watcher that cannot be answered is not late.
                 if self.serves() && self.may_answer(ctx) {

@@ -8,7 +8,7 @@ use crate::erasure::ShardReads;
 use crate::exec::WatchEffects;
 use crate::info::PgInfo;
 use crate::jobs::state::{Reservation, Sent, SnapTrim, Transfers};
-use crate::lease::Promise;
+use crate::lease::LeaseGrant;
 use crate::map::Member;
 use crate::missing::Missing;
 use crate::wait_state::Waiting;
@@ -34,10 +34,10 @@ pub(crate) struct InFlight {
     /// It removes an object that a member lacked: until it is durable, the PG is not clean.
     pub fills_gaps: bool,
     /// Tasks for the time when it is durable everywhere, after its own reply.
-    pub then: Vec<Then>,
+    pub then: Vec<AfterCommit>,
 }
 /// Something that waits for a change.
-pub(crate) enum Then {
+pub(crate) enum AfterCommit {
     /// A reply, and engine work to do with it.
     Reply(ClientReply, Option<Box<WatchEffects>>),
     /// Snap trimming may go on.
@@ -53,7 +53,7 @@ pub(crate) struct Primary {
     pub peer_missing: BTreeMap<Member, Missing>,
     /// The copies that have told of themselves, also those that do not exist.
     pub notified: BTreeSet<Member>,
-    pub asked: BTreeSet<Member>,
+    pub queried: BTreeSet<Member>,
     pub auth: Option<Member>,
     /// Acting members and backfill targets without us.
     pub members: BTreeSet<Member>,
@@ -72,7 +72,7 @@ pub(crate) struct Primary {
     /// All members have committed up to here.
     pub committed_to: EVersion,
     /// The last `committed_to` that members were told.
-    pub told_stable: EVersion,
+    pub sent_stable: EVersion,
     pub waiting: Waiting,
     pub shard_reads: ShardReads,
     /// The reads that the removal of expired watches waits for.
@@ -82,9 +82,9 @@ pub(crate) struct Primary {
     /// Objects that clients wait for.
     pub urgent: BTreeSet<HObject>,
     /// Heads whose first waiting op waits for room.
-    pub lacking_room: BTreeSet<HObject>,
+    pub waiting_for_space: BTreeSet<HObject>,
     /// Copies that are too full for recovery, and until when they are not asked again.
-    pub without_room: BTreeMap<Member, Duration>,
+    pub out_of_space: BTreeMap<Member, Duration>,
     pub unfound: BTreeSet<HObject>,
     pub lost: crate::lost::state::Lost,
     /// Copies found damaged or absent, per object: not to be pulled from.
@@ -106,7 +106,7 @@ impl Primary {
         for f in self.in_flight {
             out.extend(f.op);
             for t in f.then {
-                if let Then::Reply(r, _) = t {
+                if let AfterCommit::Reply(r, _) = t {
                     out.push_back(r.op);
                 }
             }
@@ -237,7 +237,7 @@ pub(crate) struct Serving {
     pub activate_sent: Duration,
     /// The rest of each copy's promises, as it told in this interval. A copy that is in here has seen this
     /// interval's map.
-    pub heard: BTreeMap<OsdId, Vec<Promise>>,
+    pub heard: BTreeMap<OsdId, Vec<LeaseGrant>>,
     /// The old members that we wait for.
     pub old: Vec<Old>,
     /// Nothing is answered before then.

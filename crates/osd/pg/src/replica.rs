@@ -49,9 +49,9 @@ impl Pg {
             past_intervals,
             reset,
             last_backfill,
-            rests,
+            rests: remaining,
         } = activate;
-        self.learn_older(ctx, &rests);
+        self.learn_older(ctx, &remaining);
 
         // Only the differences from these are stored.
         let old_log = self.log.clone();
@@ -199,7 +199,7 @@ impl Pg {
         self.trim_log(ctx, trim_to, &mut meta);
 
         let ack = RepOpAck { seq: rep_op.seq, last_complete: self.info.last_complete };
-        let txn = Transaction { promised: true, ..txn };
+        let txn = Transaction { space_reserved: true, ..txn };
         self.queue(ctx, txn, meta, vec![OnCommit::Ack(from, ack)]);
         self.undo.queued(undoable);
     }

@@ -23,7 +23,7 @@ impl Pg {
         if self.placement.acting_primary == Some(self.whoami.osd) {
             ctx.out.push(PgEffect::Redirect(op.clone()));
         } else if op.accepts_any_copy() {
-            self.read_here(ctx, op, Fetch::new(self.coll));
+            self.read_locally(ctx, op, Fetch::new(self.coll));
         } else if op.epoch >= self.map.epoch() {
             // The client has our map and takes us for the primary all the same: no newer map will tell it
             // better.
@@ -34,8 +34,8 @@ impl Pg {
     }
 
     /// Answers a read, sends its client to the primary, or waits for the device.
-    fn read_here(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>, mut fetch: Fetch) {
-        if !self.may_read_here(ctx, op) {
+    fn read_locally(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>, mut fetch: Fetch) {
+        if !self.may_read_locally(ctx, op) {
             return self.refuse(ctx, op, Errno::EAGAIN);
         }
 
@@ -62,11 +62,11 @@ impl Pg {
     pub(crate) fn resume_member_reads(&mut self, ctx: &mut PgCtx<'_>) {
         let ready: Vec<_> = self.member_reads.extract_if(.., |(_, fetch)| !fetch.is_pending()).collect();
         for (op, fetch) in ready {
-            self.read_here(ctx, &op, fetch);
+            self.read_locally(ctx, &op, fetch);
         }
     }
 
-    fn may_read_here(&self, ctx: &mut PgCtx<'_>, op: &ClientOp) -> bool {
+    fn may_read_locally(&self, ctx: &mut PgCtx<'_>, op: &ClientOp) -> bool {
         let Ok(class) = self.engine.classify(op) else { return false };
 
         // Only the primary has the watches, and the order between reads and writes.
@@ -136,7 +136,7 @@ impl Pg {
     /// them.
     pub(crate) fn tell_stable(&mut self, ctx: &mut PgCtx<'_>) {
         let stable = self.stable_for_members(ctx);
-        if self.primary.in_flight.is_empty() && self.primary.told_stable < stable {
+        if self.primary.in_flight.is_empty() && self.primary.sent_stable < stable {
             self.share_history(ctx, false);
         }
     }
@@ -144,8 +144,8 @@ impl Pg {
 
 /// False for an outcome by which the engine asks its PG for something first: only the primary can do that.
 fn is_answer(o: &Outcome) -> bool {
-    let asks = o.corrupt.is_some() || o.drop_silently;
-    !asks && o.entries.is_empty() && o.copy_from.is_empty()
+    let needs_primary = o.corrupt.is_some() || o.drop_silently;
+    !needs_primary && o.entries.is_empty() && o.copy_from.is_empty()
 }
 
 #[cfg(test)]

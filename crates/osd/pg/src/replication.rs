@@ -13,8 +13,8 @@ use crate::map::Member;
 use crate::msg::{PgMsg, RepOp, RepOpAck};
 use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg};
-use crate::primary_state::{InFlight, Then};
-use crate::room::Cost;
+use crate::primary_state::{AfterCommit, InFlight};
+use crate::space::Cost;
 use objstore::{StoreError, Transaction, TxnOp};
 use std::sync::Arc;
 use types::{EVersion, HObject, SpgId};
@@ -34,7 +34,7 @@ impl Pg {
         mut outcome: Outcome,
         request: Option<(Arc<ClientOp>, ClientReply)>,
         cost: Cost,
-        then: Vec<Then>,
+        then: Vec<AfterCommit>,
     ) -> Result<(), StoreError> {
         let last_entry = outcome.entries.last_mut().expect("a change has log entries");
         let version = last_entry.version;
@@ -50,7 +50,7 @@ impl Pg {
         assert!(outcome.entries[0].version > self.info.last_update, "a change behind the head");
 
         let seq = self.primary.next_seq + 1;
-        self.primary.told_stable = self.stable_for_members(ctx);
+        self.primary.sent_stable = self.stable_for_members(ctx);
 
         // The local store comes first, because it may refuse, and a replica may not.
         self.queue_locally(ctx, &outcome, seq, version)?;
@@ -121,7 +121,7 @@ impl Pg {
         let mut meta = MetaDelta::default();
         self.store_entries(ctx, &outcome.entries, was_complete, &mut meta);
 
-        let txn = Transaction { promised: true, ..self.transaction_of(outcome, self.whoami) };
+        let txn = Transaction { space_reserved: true, ..self.transaction_of(outcome, self.whoami) };
         let (txn, undoable) = self.make_undoable(&*ctx.store, txn, &outcome.entries);
         if let Err(error) = self.try_queue(ctx, txn, meta, vec![OnCommit::LocalOp(seq)]) {
             self.info.last_update = old_last_update;
@@ -175,8 +175,8 @@ impl Pg {
             trim_to,
             counters: self.info.counters.clone(),
             last_user_version: self.info.last_user_version,
-            room: 0,
-            stable_to: self.primary.told_stable,
+            reserved_bytes: 0,
+            stable_to: self.primary.sent_stable,
         };
         for peer in log_only_peers {
             self.send(ctx, peer, PgMsg::RepOp(rep_op.clone()));
@@ -184,9 +184,9 @@ impl Pg {
 
         // The data uses up some of the space that each receiver has reserved for us.
         for peer in &data_peers {
-            ctx.rooms.sent(peer.osd, cost.bytes);
+            ctx.space.sent(peer.osd, cost.bytes);
         }
-        rep_op.room = cost.bytes;
+        rep_op.reserved_bytes = cost.bytes;
 
         match self.backend {
             Backend::Replicated if data_peers.is_empty() => {}
@@ -277,8 +277,8 @@ impl Pg {
 
         for waiter in write.then {
             match waiter {
-                Then::Reply(reply, after_commit) => self.answer(ctx, reply, after_commit),
-                Then::SnapTrim => {
+                AfterCommit::Reply(reply, after_commit) => self.answer(ctx, reply, after_commit),
+                AfterCommit::SnapTrim => {
                     self.primary.snap_trimming = false;
                     self.trim_snaps(ctx);
                 }

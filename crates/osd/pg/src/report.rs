@@ -130,7 +130,7 @@ impl Pg {
                 .copied()
                 .collect(),
             PgState::GetLog => self.primary.auth.into_iter().collect(),
-            PgState::GetMissing => self.primary.asked.clone(),
+            PgState::GetMissing => self.primary.queried.clone(),
             PgState::Activating => self.primary.waiting_activation.clone(),
             _ => BTreeSet::new(),
         }

@@ -58,14 +58,14 @@ mod tests {
 
     #[test]
     fn it_answers_as_a_map_in_any_order() {
-        let mut dice = dice::Dice::new(1);
+        let mut rng = rng::Rng::new(1);
         let (mut index, mut model) = (RequestIndex::default(), BTreeMap::new());
         for _ in 0..5000 {
-            let (name, inc) = (EntityName::client(dice.below(2)), dice.below(2) as i32);
-            let id = ReqId { name, inc, tid: dice.below(12) };
-            let version = EVersion { epoch: Epoch(1), version: dice.below(2) };
+            let (name, inc) = (EntityName::client(rng.below(2)), rng.below(2) as i32);
+            let id = ReqId { name, inc, tid: rng.below(12) };
+            let version = EVersion { epoch: Epoch(1), version: rng.below(2) };
             assert_eq!(index.get(&id), model.get(&id).copied());
-            if dice.chance(300) {
+            if rng.chance(300) {
                 index.insert(&id, version);
                 model.insert(id, version);
             } else {

@@ -24,7 +24,7 @@ pub(crate) enum Wait {
     /// A copy of its object, here or at a member.
     Recovery,
     /// A promise of room.
-    Room,
+    Space,
 }
 
 /// A client's operation, with what it has gathered so far.
@@ -57,7 +57,7 @@ impl Request {
 /// The place of a deletion that may go to the front of its queue: it has not run yet, only other clients are
 /// ahead of it, and the first of them waits for something that may need the very space that it frees.
 pub(crate) fn passing_deletion(queue: &VecDeque<Request>) -> Option<usize> {
-    if !matches!(queue.front()?.wait, Wait::Recovery | Wait::Room) {
+    if !matches!(queue.front()?.wait, Wait::Recovery | Wait::Space) {
         return None;
     }
     (1..queue.len()).find(|at| {

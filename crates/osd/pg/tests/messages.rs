@@ -5,7 +5,7 @@ use bytes::Bytes;
 use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
 use objstore::{CollId, Transaction, TxnOp};
-use pg::lease::{Rest, Rests};
+use pg::lease::{RemainingLease, RemainingLeases};
 use pg::msg::*;
 use pg::scrub_msg::*;
 use pg::{EntryKind, LogEntry, MSG_LOLIGO_ACKS, PgAck, PgAcks, PgHistory, PgInfo};
@@ -41,7 +41,11 @@ fn all() -> Vec<PgMsg> {
         PgMsg::Notify(Notify {
             info: info.clone(),
             past_intervals: vec![Default::default()],
-            rests: Rests(vec![Rest { osd: OsdId(3), epoch: Epoch(7), rest_ms: 900 }]),
+            rests: RemainingLeases(vec![RemainingLease {
+                osd: OsdId(3),
+                epoch: Epoch(7),
+                remaining_ms: 900,
+            }]),
         }),
         PgMsg::Log(LogReply { info: info.clone(), entries: vec![entry(1), entry(2)], ..LogReply::default() }),
         PgMsg::Activate(Activate {
@@ -85,7 +89,7 @@ fn all() -> Vec<PgMsg> {
             ..Push::default()
         }),
         PgMsg::PushAck(PushAck { oid: oid("x"), done: true, ..PushAck::default() }),
-        PgMsg::NoRoom(NoRoom { oid: oid("x"), version: EVersion::new(4, 2) }),
+        PgMsg::NoSpace(NoSpace { oid: oid("x"), version: EVersion::new(4, 2) }),
         PgMsg::Scan(Scan { after: HObject::MIN, max: 5 }),
         PgMsg::ScanReply(ScanReply {
             end: HObject::MAX,
@@ -168,7 +172,7 @@ fn a_single_payload_is_sent_without_a_copy() {
 }
 #[test]
 fn spoilt_and_random_bytes_never_panic() {
-    let mut dice = dice::Dice::new(1);
+    let mut rng = rng::Rng::new(1);
     for body in all() {
         let wire = Message::new(
             &PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body },
@@ -181,17 +185,17 @@ fn spoilt_and_random_bytes_never_panic() {
         pg::fuzz::fuzz_pg_acks(&bytes[2..]);
         for _ in 0..2000 {
             let mut b = bytes.clone();
-            for _ in 0..1 + dice.below(3) {
-                let at = 2 + dice.index(b.len() - 2);
-                b[at] = dice.roll() as u8;
+            for _ in 0..1 + rng.below(3) {
+                let at = 2 + rng.index(b.len() - 2);
+                b[at] = rng.next_u64() as u8;
             }
             pg::fuzz::fuzz_pg_message(&b);
             pg::fuzz::fuzz_pg_meta(&b);
         }
     }
     for _ in 0..20_000 {
-        let mut b = vec![0; dice.index(200)];
-        dice.fill(&mut b);
+        let mut b = vec![0; rng.index(200)];
+        rng.fill(&mut b);
         pg::fuzz::fuzz_pg_message(&b);
         pg::fuzz::fuzz_pg_meta(&b);
     }

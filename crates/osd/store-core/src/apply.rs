@@ -8,7 +8,7 @@
 use crate::bitmap::{Run, units_of};
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::{JournalOp, Seg, TxnWriter};
-use crate::node::{CHUNK_UNITS, Chunk, Node, Place, Slot};
+use crate::node::{CHUNK_UNITS, Chunk, Node, Slot, UnitLocation};
 use crate::omap_key::OmapKey;
 use crate::space::Purpose;
 use crate::state::{Bases, Name, State, UnitData, Waiting, chunk_of, split_unit};
@@ -49,7 +49,7 @@ impl State {
     fn apply_and_encode(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         let mut record = TxnWriter::default();
         let mut extent_writes = Vec::new();
-        let read_soon = txn.read_here;
+        let read_soon = txn.will_read;
 
         for op in txn.ops {
             match op {
@@ -143,46 +143,58 @@ impl State {
         oid: &HObject,
         off: u64,
         segs: Vec<Seg>,
-        read_here: bool,
+        will_read: bool,
     ) -> Result<(), StoreError> {
-        let nid = self.lookup_or_create(coll, oid)?;
-        self.resizing(nid, |s| s.write_segs(nid, off, segs, read_here))
+        let object_id = self.lookup_or_create(coll, oid)?;
+        self.resizing(object_id, |s| s.write_segs(object_id, off, segs, will_read))
     }
 
-    fn write_segs(&mut self, nid: u64, off: u64, segs: Vec<Seg>, read_here: bool) -> Result<(), StoreError> {
+    fn write_segs(
+        &mut self,
+        object_id: u64,
+        off: u64,
+        segs: Vec<Seg>,
+        will_read: bool,
+    ) -> Result<(), StoreError> {
         let mut at = off;
         for seg in segs {
             let len = seg.len();
             match seg {
-                Seg::Inline(bytes) => self.write_bytes(nid, at, bytes)?,
-                Seg::Extent { runs, crcs } => self.write_units(nid, at / UNIT_BYTES, &runs, &crcs)?,
+                Seg::Inline(bytes) => self.write_bytes(object_id, at, bytes)?,
+                Seg::Extent { runs, crcs } => self.write_units(object_id, at / UNIT_BYTES, &runs, &crcs)?,
             }
             at += len;
         }
         // A client that writes parts of units also reads the rest.
-        let node = self.node(nid);
-        node.read_here = read_here || !(off | at).is_multiple_of(UNIT_BYTES);
+        let node = self.node(object_id);
+        node.will_read = will_read || !(off | at).is_multiple_of(UNIT_BYTES);
         let is_part = off > 0 || at < node.rec.size;
-        self.note_use(nid, off..at, is_part);
-        self.grow(nid, at);
+        self.note_use(object_id, off..at, is_part);
+        self.grow(object_id, at);
         Ok(())
     }
 
-    fn grow(&mut self, nid: u64, size: u64) {
+    fn grow(&mut self, object_id: u64, size: u64) {
         let cur = self.cur;
-        if self.node(nid).rec.size < size {
-            self.node_mut(nid).rec_mut(cur).size = size;
+        if self.node(object_id).rec.size < size {
+            self.node_mut(object_id).rec_mut(cur).size = size;
         }
     }
 
-    fn write_units(&mut self, nid: u64, first: u64, runs: &[Run], crcs: &[u32]) -> Result<(), StoreError> {
+    fn write_units(
+        &mut self,
+        object_id: u64,
+        first: u64,
+        runs: &[Run],
+        crcs: &[u32],
+    ) -> Result<(), StoreError> {
         for (i, (at, crc)) in units_of(runs).zip(crcs).enumerate() {
-            self.set_unit(nid, first + i as u64, Place::Disk(at, *crc), None)?;
+            self.set_unit(object_id, first + i as u64, UnitLocation::Disk(at, *crc), None)?;
         }
         Ok(())
     }
 
-    fn write_bytes(&mut self, nid: u64, off: u64, data: Bytes) -> Result<(), StoreError> {
+    fn write_bytes(&mut self, object_id: u64, off: u64, data: Bytes) -> Result<(), StoreError> {
         let mut done = 0;
         while done < data.len() {
             let at = off + done as u64;
@@ -191,9 +203,9 @@ impl State {
             // A piece that stays in memory must not keep a whole receive buffer alive.
             let piece = Bytes::copy_from_slice(&data[done..done + n]);
             if n == UNIT_BYTES as usize {
-                self.set_unit(nid, unit, Place::Hole, Some(piece))?;
+                self.set_unit(object_id, unit, UnitLocation::Hole, Some(piece))?;
             } else {
-                self.patch_unit(nid, unit, skip, &piece)?;
+                self.patch_unit(object_id, unit, skip, &piece)?;
             }
             done += n;
         }
@@ -201,33 +213,33 @@ impl State {
     }
 
     /// Overwrites a part of a unit. One that cannot be read stays bad until all of it is written.
-    fn patch_unit(&mut self, nid: u64, unit: u64, skip: usize, piece: &[u8]) -> Result<(), StoreError> {
-        let size = self.node(nid).rec.size;
+    fn patch_unit(&mut self, object_id: u64, unit: u64, skip: usize, piece: &[u8]) -> Result<(), StoreError> {
+        let size = self.node(object_id).rec.size;
         let unit_end = unit * UNIT_BYTES + (skip + piece.len()) as u64;
         let all_of_it = skip == 0 && unit_end >= size;
-        let base = if all_of_it { UnitData::Hole } else { self.unit_data(nid, unit)? };
+        let base = if all_of_it { UnitData::Hole } else { self.unit_data(object_id, unit)? };
         let mut new = match base {
-            UnitData::Bad => return self.set_unit(nid, unit, Place::Bad, None),
+            UnitData::Bad => return self.set_unit(object_id, unit, UnitLocation::Bad, None),
             UnitData::Hole => BytesMut::zeroed(UNIT_BYTES as usize),
             UnitData::Bytes(b) => BytesMut::from(&b[..]),
         };
         new[skip..skip + piece.len()].copy_from_slice(piece);
-        self.set_unit(nid, unit, Place::Hole, Some(new.freeze()))
+        self.set_unit(object_id, unit, UnitLocation::Hole, Some(new.freeze()))
     }
 
     /// Makes a range a hole; the object's size stays.
-    fn punch(&mut self, nid: u64, off: u64, end: u64) -> Result<(), StoreError> {
+    fn punch(&mut self, object_id: u64, off: u64, end: u64) -> Result<(), StoreError> {
         static ZEROS: [u8; UNIT_BYTES as usize] = [0; UNIT_BYTES as usize];
-        let end = end.min(self.node(nid).rec.size);
+        let end = end.min(self.node(object_id).rec.size);
         if off >= end {
             return Ok(());
         }
-        self.load_chunks(nid, chunk_of(off), chunk_of(end - 1))?;
+        self.load_chunks(object_id, chunk_of(off), chunk_of(end - 1))?;
         let indices: Vec<u32> =
-            self.node(nid).chunks.range(chunk_of(off)..=chunk_of(end - 1)).map(|(i, _)| *i).collect();
-        let size = self.node(nid).rec.size;
+            self.node(object_id).chunks.range(chunk_of(off)..=chunk_of(end - 1)).map(|(i, _)| *i).collect();
+        let size = self.node(object_id).rec.size;
         for idx in indices {
-            let Some(chunk) = self.chunk(nid, idx)? else { continue };
+            let Some(chunk) = self.chunk(object_id, idx)? else { continue };
             let first = u64::from(idx) * CHUNK_UNITS as u64;
             for i in 0..CHUNK_UNITS {
                 if !chunk.is_allocated(i) {
@@ -240,10 +252,10 @@ impl State {
                 }
                 // Behind the object's end a unit is zeros, so the last one goes as a whole too.
                 if off <= start && (stop <= end || end == size) {
-                    self.set_unit(nid, first + i as u64, Place::Hole, None)?;
+                    self.set_unit(object_id, first + i as u64, UnitLocation::Hole, None)?;
                 } else {
                     let (a, b) = (off.max(start) - start, end.min(stop) - start);
-                    self.patch_unit(nid, first + i as u64, a as usize, &ZEROS[..(b - a) as usize])?;
+                    self.patch_unit(object_id, first + i as u64, a as usize, &ZEROS[..(b - a) as usize])?;
                 }
             }
         }
@@ -268,48 +280,48 @@ impl State {
                 self.write(coll, &oid, off, vec![Seg::Inline(data)], false)?;
             }
             TxnOp::Zero { coll, oid, off, len } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
+                let object_id = self.lookup_or_create(coll, &oid)?;
                 let end = off.checked_add(len).expect("a range ends below 2^64");
-                self.resizing(nid, |s| {
-                    s.punch(nid, off, end)?;
-                    s.grow(nid, end);
+                self.resizing(object_id, |s| {
+                    s.punch(object_id, off, end)?;
+                    s.grow(object_id, end);
                     Ok(())
                 })?;
             }
             TxnOp::Truncate { coll, oid, size } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
-                self.resizing(nid, |s| {
-                    s.punch(nid, size, u64::MAX)?;
-                    s.node_mut(nid).rec_mut(cur).size = size;
+                let object_id = self.lookup_or_create(coll, &oid)?;
+                self.resizing(object_id, |s| {
+                    s.punch(object_id, size, u64::MAX)?;
+                    s.node_mut(object_id).rec_mut(cur).size = size;
                     Ok(())
                 })?;
             }
             TxnOp::Remove { coll, oid } => self.remove(coll, &oid)?,
             TxnOp::SetAttr { coll, oid, name, value } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
+                let object_id = self.lookup_or_create(coll, &oid)?;
                 self.grew(0, value.len() as u64);
-                self.node_mut(nid).rec_mut(cur).set_attr(&name, own(&value));
+                self.node_mut(object_id).rec_mut(cur).set_attr(&name, own(&value));
             }
             TxnOp::RmAttr { coll, oid, name } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
-                self.node_mut(nid).rec_mut(cur).rm_attr(&name);
+                let object_id = self.lookup_or_create(coll, &oid)?;
+                self.node_mut(object_id).rec_mut(cur).rm_attr(&name);
             }
             TxnOp::Clone { coll, src, dst } => self.clone_object(coll, &src, &dst)?,
             TxnOp::CloneRange { coll, src, dst, src_off, len, dst_off } => {
                 self.clone_range(coll, &src, &dst, src_off, len, dst_off)?;
             }
             TxnOp::OmapSet { coll, oid, pairs } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
+                let object_id = self.lookup_or_create(coll, &oid)?;
                 let bytes = pairs.iter().map(|(k, v)| (k.len() + v.len() + 96) as u64).sum();
                 self.grew(pairs.len() as u64, bytes);
-                let node = self.node_mut(nid);
+                let node = self.node_mut(object_id);
                 node.active.map.extend(pairs.iter().map(|(k, v)| (OmapKey::new(k), Some(own(v)))));
             }
             TxnOp::OmapRm { coll, oid, keys } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
+                let object_id = self.lookup_or_create(coll, &oid)?;
                 self.dirty_cost += keys.iter().map(|k| k.len() as u64 + 96).sum::<u64>();
                 self.dirty_keys += keys.len() as u64;
-                let node = self.node_mut(nid);
+                let node = self.node_mut(object_id);
                 // Below this layer there is nothing to hide when the object is new and nothing is frozen.
                 let hide = node.in_tree || node.frozen.is_some();
                 for k in keys {
@@ -321,20 +333,20 @@ impl State {
                 }
             }
             TxnOp::OmapRmRange { coll, oid, first, last } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
+                let object_id = self.lookup_or_create(coll, &oid)?;
                 self.dirty_cost += 128;
                 self.dirty_keys += 2;
-                self.node_mut(nid).active.rm_range(own(&first), Some(own(&last)));
+                self.node_mut(object_id).active.rm_range(own(&first), Some(own(&last)));
             }
             TxnOp::OmapClear { coll, oid } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
-                let node = self.node_mut(nid);
+                let object_id = self.lookup_or_create(coll, &oid)?;
+                let node = self.node_mut(object_id);
                 node.active.rm_range(Bytes::new(), None);
                 node.rec_mut(cur).header = Bytes::new();
             }
             TxnOp::OmapSetHeader { coll, oid, header } => {
-                let nid = self.lookup_or_create(coll, &oid)?;
-                self.node_mut(nid).rec_mut(cur).header = own(&header);
+                let object_id = self.lookup_or_create(coll, &oid)?;
+                self.node_mut(object_id).rec_mut(cur).header = own(&header);
             }
             TxnOp::Rename { coll, src, dst } => self.rename(coll, &src, &dst)?,
         }
@@ -351,23 +363,23 @@ impl State {
     }
 
     fn remove(&mut self, coll: CollId, oid: &HObject) -> Result<(), StoreError> {
-        let Some(nid) = self.lookup(coll, oid)? else { return Ok(()) };
-        self.load_chunks(nid, 0, u32::MAX)?;
-        let slack = self.slack(nid)?;
-        let node = self.nodes.remove(nid).expect("looked up");
+        let Some(object_id) = self.lookup(coll, oid)? else { return Ok(()) };
+        self.load_chunks(object_id, 0, u32::MAX)?;
+        let slack = self.slack(object_id)?;
+        let node = self.nodes.remove(object_id).expect("looked up");
         self.slots -= node.chunks.len() as u64;
         let mut change = Usage { slack: -slack, ..Usage::default() };
         for chunk in node.chunks.values().filter_map(|slot| slot.chunk.as_ref()) {
             self.deferred_units -= chunk.mem_units().len() as u64;
             self.data_units -= chunk.allocated();
             change.units -= chunk.allocated() as i64;
-            for at in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+            for at in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
                 change.shared -= i64::from(self.unshare(at)?);
             }
         }
         self.coll_mut(coll).usage.add(change);
         if node.in_tree {
-            self.killed.push(nid);
+            self.killed.push(object_id);
         }
         self.forget_name(coll, oid);
         Ok(())
@@ -391,8 +403,8 @@ impl State {
     }
 
     fn rename(&mut self, coll: CollId, src: &HObject, dst: &HObject) -> Result<(), StoreError> {
-        let nid = self.lookup(coll, src)?;
-        let nid = nid.unwrap_or_else(|| panic!("rename of absent object {src}"));
+        let object_id = self.lookup(coll, src)?;
+        let object_id = object_id.unwrap_or_else(|| panic!("rename of absent object {src}"));
         if src == dst {
             return Ok(());
         }
@@ -400,9 +412,9 @@ impl State {
         self.forget_name(coll, src);
         let dst = &dst.owned();
         let space = self.coll_mut(coll).space_of(dst.hash);
-        self.names.entry(space).or_default().insert(dst.clone(), Name::Node(nid));
+        self.names.entry(space).or_default().insert(dst.clone(), Name::Node(object_id));
         let cur = self.cur;
-        let node = self.node_mut(nid);
+        let node = self.node_mut(object_id);
         (node.space, node.oid) = (space, dst.clone());
         (node.rec_gen, node.decoded) = (cur, None);
         Ok(())
@@ -426,10 +438,10 @@ impl State {
             self.deferred_units += chunk.mem_units().len() as u64;
             new.units += chunk.allocated() as i64;
             for i in 0..CHUNK_UNITS {
-                let place = self.clone_place(from, idx, chunk, i)?;
-                new.shared += i64::from(place.unit().is_some());
-                if place != chunk.place(i) {
-                    Rc::make_mut(chunk).set_place(i, place);
+                let location = self.clone_location(from, idx, chunk, i)?;
+                new.shared += i64::from(location.unit().is_some());
+                if location != chunk.location(i) {
+                    Rc::make_mut(chunk).set_location(i, location);
                 }
             }
         }
@@ -438,7 +450,7 @@ impl State {
         self.grew(chunks.len() as u64, chunks.len() as u64 * 1024);
         let node: &mut Node = self.node_mut(to);
         let mut own = (*rec).clone();
-        own.nid = to;
+        own.object_id = to;
         node.rec = Rc::new(own);
         node.rec_gen = cur;
         node.chunks =
@@ -477,11 +489,11 @@ impl State {
         self.resizing(to, |s| {
             for (d, part) in parts {
                 match part {
-                    Part::Unit(place, mem) => s.set_unit(to, d / UNIT_BYTES, place, mem)?,
+                    Part::Unit(location, mem) => s.set_unit(to, d / UNIT_BYTES, location, mem)?,
                     Part::Bytes(b) => {
                         s.patch_unit(to, d / UNIT_BYTES, (d % UNIT_BYTES) as usize, &b)?;
                     }
-                    Part::Bad => s.set_unit(to, d / UNIT_BYTES, Place::Bad, None)?,
+                    Part::Bad => s.set_unit(to, d / UNIT_BYTES, UnitLocation::Bad, None)?,
                 }
             }
             s.grow(to, dst_off + len);
@@ -490,31 +502,39 @@ impl State {
     }
 
     /// A whole unit with one more reference to it.
-    fn share_unit(&mut self, nid: u64, unit: u64) -> Result<Part, StoreError> {
+    fn share_unit(&mut self, object_id: u64, unit: u64) -> Result<Part, StoreError> {
         let (idx, i) = split_unit(unit);
-        let Some(chunk) = self.chunk(nid, idx)? else { return Ok(Part::Unit(Place::Hole, None)) };
-        let place = self.clone_place(nid, idx, &chunk, i)?;
-        self.count(nid, Usage { shared: place.unit().is_some().into(), ..Usage::default() });
-        Ok(Part::Unit(place, chunk.mem(i).cloned()))
+        let Some(chunk) = self.chunk(object_id, idx)? else {
+            return Ok(Part::Unit(UnitLocation::Hole, None));
+        };
+        let location = self.clone_location(object_id, idx, &chunk, i)?;
+        self.count(object_id, Usage { shared: location.unit().is_some().into(), ..Usage::default() });
+        Ok(Part::Unit(location, chunk.mem(i).cloned()))
     }
 
     /// The place of a unit's copy: the same, shared, or none yet if its bytes are in memory.
-    fn clone_place(&mut self, nid: u64, idx: u32, chunk: &Chunk, i: usize) -> Result<Place, StoreError> {
+    fn clone_location(
+        &mut self,
+        object_id: u64,
+        idx: u32,
+        chunk: &Chunk,
+        i: usize,
+    ) -> Result<UnitLocation, StoreError> {
         if chunk.mem(i).is_some() {
             if let Some(checkpoint) = &mut self.checkpoint {
-                checkpoint.cloned.insert((nid, idx));
+                checkpoint.cloned.insert((object_id, idx));
             }
-            return Ok(Place::Hole);
+            return Ok(UnitLocation::Hole);
         }
-        if let Some(at) = chunk.place(i).unit() {
+        if let Some(at) = chunk.location(i).unit() {
             self.share(at)?;
         }
-        Ok(chunk.place(i))
+        Ok(chunk.location(i))
     }
 
-    fn copy_part(&mut self, nid: u64, off: u64, n: u64) -> Result<Part, StoreError> {
+    fn copy_part(&mut self, object_id: u64, off: u64, n: u64) -> Result<Part, StoreError> {
         let skip = (off % UNIT_BYTES) as usize;
-        Ok(match self.unit_data(nid, off / UNIT_BYTES)? {
+        Ok(match self.unit_data(object_id, off / UNIT_BYTES)? {
             UnitData::Hole => Part::Bytes(Bytes::from(vec![0; n as usize])),
             UnitData::Bad => Part::Bad,
             UnitData::Bytes(b) => Part::Bytes(b.slice(skip..skip + n as usize)),
@@ -523,7 +543,7 @@ impl State {
 }
 
 enum Part {
-    Unit(Place, Option<Bytes>),
+    Unit(UnitLocation, Option<Bytes>),
     Bytes(Bytes),
     Bad,
 }

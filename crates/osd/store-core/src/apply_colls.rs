@@ -25,8 +25,8 @@ impl State {
         self.colls.get_mut(&id).unwrap_or_else(|| panic!("transaction on absent collection {id:?}"))
     }
     fn empty_coll(&mut self) -> Coll {
-        self.next_nid += 1;
-        Coll::new(KeySpace::Numbered(self.next_nid - 1))
+        self.next_object_id += 1;
+        Coll::new(KeySpace::Numbered(self.next_object_id - 1))
     }
     fn insert_coll(&mut self, id: CollId, coll: Coll) {
         assert!(self.colls.insert(id, coll).is_none(), "collection {id:?} exists");
@@ -64,34 +64,34 @@ impl State {
     }
 
     /// Counts a change of an object.
-    pub fn count(&mut self, nid: u64, change: Usage) {
+    pub fn count(&mut self, object_id: u64, change: Usage) {
         if change != Usage::default() {
-            let coll = self.node(nid).coll;
+            let coll = self.node(object_id).coll;
             self.coll_mut(coll).usage.add(change);
             self.data_units = self.data_units.saturating_add_signed(change.units);
         }
     }
     /// Bytes of the object's last unit behind its end.
-    pub fn slack(&mut self, nid: u64) -> Result<i64, StoreError> {
-        let size = self.node(nid).rec.size;
+    pub fn slack(&mut self, object_id: u64) -> Result<i64, StoreError> {
+        let size = self.node(object_id).rec.size;
         let last = size % UNIT_BYTES;
         if last == 0 {
             return Ok(0);
         }
         let (idx, i) = split_unit(size / UNIT_BYTES);
-        let there = self.chunk(nid, idx)?.is_some_and(|c| c.is_allocated(i));
+        let there = self.chunk(object_id, idx)?.is_some_and(|c| c.is_allocated(i));
         Ok(if there { (UNIT_BYTES - last) as i64 } else { 0 })
     }
     /// Does what may change the object's size or its last unit.
     pub fn resizing(
         &mut self,
-        nid: u64,
+        object_id: u64,
         change: impl FnOnce(&mut State) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let before = self.slack(nid)?;
+        let before = self.slack(object_id)?;
         change(self)?;
-        let slack = self.slack(nid)? - before;
-        self.count(nid, Usage { slack, ..Usage::default() });
+        let slack = self.slack(object_id)? - before;
+        self.count(object_id, Usage { slack, ..Usage::default() });
         Ok(())
     }
 }

@@ -289,16 +289,16 @@ impl Bitmap {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dice::Dice;
+    use rng::Rng;
 
     #[test]
     fn agrees_with_one_flag_for_each_unit() {
         let units = 2 * GROUP_UNITS + 700;
-        let (mut dice, mut map, mut model) = (Dice::new(1), Bitmap::new(units), vec![false; units as usize]);
+        let (mut rng, mut map, mut model) = (Rng::new(1), Bitmap::new(units), vec![false; units as usize]);
         for _ in 0..600 {
-            let start = dice.below(units);
-            let most = if dice.one_in(20) { 40_000 } else { 300 };
-            let (n, used) = ((1 + dice.below(most)).min(units - start), !dice.one_in(3));
+            let start = rng.below(units);
+            let most = if rng.one_in(20) { 40_000 } else { 300 };
+            let (n, used) = ((1 + rng.below(most)).min(units - start), !rng.one_in(3));
             let part = &mut model[start as usize..(start + n) as usize];
             assert_eq!(
                 map.fill((start, n as u32), used) as usize,
@@ -306,9 +306,9 @@ mod tests {
             );
             part.fill(used);
             assert_eq!(map.free() as usize, model.iter().filter(|u| !**u).count());
-            let least = 1 + dice.below(200) as u32;
+            let least = 1 + rng.below(200) as u32;
             let fits = |group: &[bool]| group.split(|u| *u).any(|run| run.len() >= least as usize);
-            match map.find(dice.below(units), least, 256) {
+            match map.find(rng.below(units), least, 256) {
                 Some(run) => assert!(run.1 >= least && units_of(&[run]).all(|u| !model[u as usize])),
                 None => assert!(!model.chunks(GROUP_UNITS as usize).any(fits)),
             }

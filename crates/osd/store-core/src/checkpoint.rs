@@ -16,7 +16,7 @@
 use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES, UnitWrite};
 use crate::index_changes::{IndexChanges, Item};
 use crate::keys::{self, KeySpace};
-use crate::node::{OmapLayer, Place};
+use crate::node::{OmapLayer, UnitLocation};
 use crate::schedule::{Schedule, Urgency};
 use crate::space::Space;
 use crate::state::{Name, State};
@@ -46,7 +46,7 @@ const MIRRORS_MAX: usize = 1024;
 /// Things that a durable checkpoint has made superfluous, and that wait to be let go.
 #[derive(Default)]
 pub struct Retired {
-    nids: Vec<u64>,
+    object_ids: Vec<u64>,
     gone: Vec<(KeySpace, HObject)>,
     layers: Vec<OmapLayer>,
 }
@@ -72,7 +72,7 @@ pub struct Checkpoint {
     changes: IndexChanges,
     schedule: Schedule,
     fetch: Fetch,
-    nids: Vec<u64>,
+    object_ids: Vec<u64>,
     gone: Vec<(KeySpace, HObject)>,
     unsynced: usize,
     holds_journal: bool,
@@ -167,16 +167,16 @@ impl State {
         // A record may name the new room only when a superblock does.
         let grown = self.grow_to.take().inspect(|units| self.space.grow(&mut self.io, *units)).is_some();
 
-        let mut nids = std::mem::take(&mut self.dirty_nids);
-        nids.sort_unstable();
-        nids.retain(|nid| self.nodes.get(*nid).is_some());
-        nids.iter().for_each(|nid| self.nodes.count_record(*nid));
+        let mut object_ids = std::mem::take(&mut self.dirty_objects);
+        object_ids.sort_unstable();
+        object_ids.retain(|object_id| self.nodes.get(*object_id).is_some());
+        object_ids.iter().for_each(|object_id| self.nodes.count_record(*object_id));
         let mut gone = std::mem::take(&mut self.dirty_names);
         gone.sort();
         gone.dedup();
         let with_map = self.superblock.level >= StorageLevel::V2;
         let mut items = self.freeze_colls();
-        self.freeze_objects(generation, &nids, &gone, &mut items);
+        self.freeze_objects(generation, &object_ids, &gone, &mut items);
         if with_map {
             items.push_back(Item::Layout);
             items.extend(self.freeze_db());
@@ -194,7 +194,7 @@ impl State {
                 data_units: self.space.units(),
                 journal_pos: self.ring.pos,
                 journal_seq: self.ring.seq,
-                next_nid: self.next_nid,
+                next_object_id: self.next_object_id,
                 ..self.superblock.clone()
             },
             journal_head: self.ring.head,
@@ -202,7 +202,7 @@ impl State {
             changes: IndexChanges::new(items, TreeWriter::new(self.tree.root.clone(), with_map)),
             schedule: Schedule::new(work, self.ring.head - self.ring.tail),
             fetch: Fetch::new(CollId::Meta),
-            nids,
+            object_ids,
             gone,
             unsynced: 0,
             holds_journal: std::mem::take(&mut self.hold_journal) || grown || !absorbed.is_empty(),
@@ -219,13 +219,14 @@ impl State {
         if !std::mem::take(&mut self.has_kept_homes) || (!all && keep_intact.is_empty()) {
             return;
         }
-        for nid in &self.dirty_nids {
-            let slots = self.nodes.get_mut(*nid).into_iter().flat_map(|node| node.chunks.values_mut());
+        for object_id in &self.dirty_objects {
+            let slots = self.nodes.get_mut(*object_id).into_iter().flat_map(|node| node.chunks.values_mut());
             for chunk in slots.filter_map(|slot| slot.chunk.as_mut()) {
                 for i in chunk.mem_units().iter().map(|(i, _)| usize::from(*i)).collect::<Vec<_>>() {
-                    if let Some(unit) = chunk.place(i).unit().filter(|unit| all || keep_intact.contains(unit))
+                    if let Some(unit) =
+                        chunk.location(i).unit().filter(|unit| all || keep_intact.contains(unit))
                     {
-                        Rc::make_mut(chunk).set_place(i, Place::Hole);
+                        Rc::make_mut(chunk).set_location(i, UnitLocation::Hole);
                         self.space.free(unit);
                     }
                 }
@@ -246,38 +247,39 @@ impl State {
     fn freeze_objects(
         &mut self,
         generation: u64,
-        nids: &[u64],
+        object_ids: &[u64],
         gone: &[(KeySpace, HObject)],
         items: &mut VecDeque<Item>,
     ) {
         let (mut omap, mut objects, mut extents) = (Vec::new(), Vec::new(), Vec::new());
-        for nid in std::mem::take(&mut self.killed) {
+        for object_id in std::mem::take(&mut self.killed) {
             for (class, list) in [(keys::OMAP, &mut omap), (keys::CHUNK, &mut extents)] {
-                let (first, end) = keys::nid_range(class, nid);
-                list.push((nid, Item::Gone(first, end)));
+                let (first, end) = keys::object_range(class, object_id);
+                list.push((object_id, Item::Gone(first, end)));
             }
         }
-        for &nid in nids {
-            let node = self.node(nid);
+        for &object_id in object_ids {
+            let node = self.node(object_id);
             if node.rec_gen == generation {
                 objects.push((node.space, node.oid.clone(), Some(node.rec.clone())));
             }
             for (&idx, slot) in node.chunks.iter().filter(|(_, s)| s.generation == generation) {
                 extents.push((
-                    nid,
-                    Item::Chunk { nid, idx, chunk: slot.chunk.clone(), read_soon: node.read_here },
+                    object_id,
+                    Item::Chunk { object_id, idx, chunk: slot.chunk.clone(), read_soon: node.will_read },
                 ));
             }
             if !node.active.is_empty() {
                 let layer = Rc::new(std::mem::take(&mut node.active));
                 node.frozen = Some(layer.clone());
                 for (first, last) in &layer.dels {
-                    let end = last
-                        .as_ref()
-                        .map_or_else(|| keys::nid_range(keys::OMAP, nid).1, |l| keys::omap(nid, l));
-                    omap.push((nid, Item::Gone(keys::omap(nid, first), end)));
+                    let end = last.as_ref().map_or_else(
+                        || keys::object_range(keys::OMAP, object_id).1,
+                        |l| keys::omap(object_id, l),
+                    );
+                    omap.push((object_id, Item::Gone(keys::omap(object_id, first), end)));
                 }
-                omap.push((nid, Item::Omap { nid, layer, after: None }));
+                omap.push((object_id, Item::Omap { object_id, layer, after: None }));
             }
             node.in_tree = true;
         }
@@ -286,9 +288,9 @@ impl State {
                 objects.push((*space, oid.clone(), None));
             }
         }
-        omap.sort_by_key(|(nid, _)| *nid);
+        omap.sort_by_key(|(object_id, _)| *object_id);
         objects.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
-        extents.sort_by_key(|(nid, _)| *nid);
+        extents.sort_by_key(|(object_id, _)| *object_id);
         items.extend(omap.into_iter().map(|(_, item)| item));
         items.extend(objects.into_iter().map(|(space, oid, rec)| Item::Object(space, Box::new(oid), rec)));
         items.extend(extents.into_iter().map(|(_, item)| item));
@@ -401,7 +403,7 @@ impl State {
         let before = writes.len();
         let mut is_done = |space: &mut Space| space.map_slice(&mut self.io, &mut c.fetch, writes);
         if self.db.as_mut().is_none_or(&mut is_done) && is_done(&mut self.space) {
-            c.superblock.db = self.seal_db(writes);
+            c.superblock.db = self.finish_db_checkpoint(writes);
             let (directory, of_directory) = self.space.directory_writes(self.superblock.space_map);
             writes.extend(of_directory);
             (c.superblock.space_map, c.phase) = (Some(directory), Phase::Superblock);
@@ -421,17 +423,17 @@ impl State {
             self.tree.cache.unpin(page);
         }
         for h in c.changes.homed.drain(..) {
-            if c.cloned.contains(&(h.nid, h.idx)) {
+            if c.cloned.contains(&(h.object_id, h.idx)) {
                 self.keep_intact.insert(h.unit);
             }
-            let live = self.nodes.get_mut(h.nid).and_then(|n| n.chunks.get_mut(&h.idx));
+            let live = self.nodes.get_mut(h.object_id).and_then(|n| n.chunks.get_mut(&h.idx));
             let same = |b: &Bytes| b.as_ptr() == h.bytes.as_ptr() && b.len() == h.bytes.len();
             let home = h.in_place.then_some(h.unit);
             match live.and_then(|s| s.chunk.as_mut()) {
-                Some(chunk) if chunk.mem(h.i).is_some_and(same) && chunk.place(h.i).unit() == home => {
+                Some(chunk) if chunk.mem(h.i).is_some_and(same) && chunk.location(h.i).unit() == home => {
                     let chunk = Rc::make_mut(chunk);
                     chunk.set_mem(h.i, None);
-                    chunk.set_place(h.i, Place::Disk(h.unit, h.crc));
+                    chunk.set_location(h.i, UnitLocation::Disk(h.unit, h.crc));
                     self.deferred_units -= 1;
                 }
                 // Changed or gone since. A fresh unit is known to this checkpoint alone.
@@ -459,7 +461,7 @@ impl State {
         self.superblock = c.superblock;
         self.ring.tail = c.journal_head;
         self.frozen_need = 0;
-        self.retired = Retired { nids: c.nids, gone: c.gone, layers: Vec::new() };
+        self.retired = Retired { object_ids: c.object_ids, gone: c.gone, layers: Vec::new() };
         self.commits.extend(c.absorbed);
         self.io.checkpoint_ended();
     }
@@ -471,8 +473,8 @@ impl State {
             steps -= 1;
             if let Some((start, n)) = self.space.release_one().or_else(|| self.db.as_mut()?.release_one()) {
                 self.tree.cache.remove_range(start, start + u64::from(n));
-            } else if let Some(nid) = self.retired.nids.pop() {
-                let layer = self.nodes.get_mut(nid).and_then(|node| node.frozen.take());
+            } else if let Some(object_id) = self.retired.object_ids.pop() {
+                let layer = self.nodes.get_mut(object_id).and_then(|node| node.frozen.take());
                 self.retired.layers.extend(layer.and_then(|l| Rc::try_unwrap(l).ok()));
             } else if let Some((space, oid)) = self.retired.gone.pop() {
                 let Some(names) = self.names.get_mut(&space) else { continue };

@@ -78,7 +78,7 @@ impl State {
     }
 
     /// The last writes of a checkpoint to the db device, and what its superblock says of that.
-    pub fn seal_db(&self, writes: &mut Vec<UnitWrite>) -> Option<DbRef> {
+    pub fn finish_db_checkpoint(&self, writes: &mut Vec<UnitWrite>) -> Option<DbRef> {
         let db = self.db.as_ref()?;
         if !db.is_stored() {
             writes.push(UnitWrite { unit: DB_BASE, bytes: label(self.uuid).into(), read_soon: false });

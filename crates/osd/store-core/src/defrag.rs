@@ -9,7 +9,7 @@
 
 use crate::bitmap::Run;
 use crate::device::UNIT_BYTES;
-use crate::node::{CHUNK_UNITS, Chunk, Place};
+use crate::node::{CHUNK_UNITS, Chunk, UnitLocation};
 use crate::reader::neighbours;
 use crate::state::State;
 use bytes::Bytes;
@@ -19,30 +19,30 @@ use objstore::StoreError;
 pub const READS_MAX: usize = 6;
 
 fn reads(chunk: &Chunk) -> usize {
-    let mut units: Vec<Run> = (0..CHUNK_UNITS).filter_map(|i| Some((chunk.place(i).unit()?, 1))).collect();
+    let mut units: Vec<Run> = (0..CHUNK_UNITS).filter_map(|i| Some((chunk.location(i).unit()?, 1))).collect();
     units.sort_unstable();
     neighbours(&units).count()
 }
 
 impl State {
     /// `bytes` are the object's units from `first` on, as they were just read.
-    pub fn defragment(&mut self, nid: u64, first: u64, bytes: &[u8]) -> Result<(), StoreError> {
+    pub fn defragment(&mut self, object_id: u64, first: u64, bytes: &[u8]) -> Result<(), StoreError> {
         let end = first + bytes.len() as u64 / UNIT_BYTES;
-        let reaches_end = end * UNIT_BYTES >= self.node(nid).rec.size;
+        let reaches_end = end * UNIT_BYTES >= self.node(object_id).rec.size;
         let chunk_units = CHUNK_UNITS as u64;
         let behind = if reaches_end { end.div_ceil(chunk_units) } else { end / chunk_units };
         for idx in first.div_ceil(chunk_units)..behind {
             if !self.can_afford_to_move(CHUNK_UNITS as u32) {
                 break;
             }
-            let Some(chunk) = self.chunk(nid, idx as u32)? else { continue };
+            let Some(chunk) = self.chunk(object_id, idx as u32)? else { continue };
             if reads(&chunk) <= READS_MAX || !chunk.mem_units().is_empty() || !self.owns_all(&chunk)? {
                 continue;
             }
             for i in 0..CHUNK_UNITS {
                 let at = ((idx * chunk_units + i as u64 - first) * UNIT_BYTES) as usize;
-                if chunk.place(i).unit().is_some() {
-                    self.leave_home(nid, idx as u32, i, &bytes[at..at + UNIT_BYTES as usize])?;
+                if chunk.location(i).unit().is_some() {
+                    self.leave_home(object_id, idx as u32, i, &bytes[at..at + UNIT_BYTES as usize])?;
                 }
             }
         }
@@ -58,10 +58,10 @@ impl State {
     }
 
     /// Frees the home of a unit that no clone shares, and keeps its bytes for the next checkpoint.
-    pub fn leave_home(&mut self, nid: u64, idx: u32, i: usize, bytes: &[u8]) -> Result<(), StoreError> {
-        let chunk = self.chunk_mut(nid, idx)?;
+    pub fn leave_home(&mut self, object_id: u64, idx: u32, i: usize, bytes: &[u8]) -> Result<(), StoreError> {
+        let chunk = self.chunk_mut(object_id, idx)?;
         let was_home = chunk.set_mem(i, Some(Bytes::copy_from_slice(bytes))).is_none();
-        let home = chunk.set_place(i, Place::Hole).unit().expect("it has a home");
+        let home = chunk.set_location(i, UnitLocation::Hole).unit().expect("it has a home");
         self.space.free(home);
         self.deferred_units += u64::from(was_home);
         Ok(())
@@ -69,7 +69,7 @@ impl State {
 
     /// A unit that a clone shares would take room twice.
     fn owns_all(&mut self, chunk: &Chunk) -> Result<bool, StoreError> {
-        for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+        for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
             if self.sharers(unit)? > 0 {
                 return Ok(false);
             }

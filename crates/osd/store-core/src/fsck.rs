@@ -169,8 +169,8 @@ impl State {
             let some = self.index_scan(&from, &[keys::REFS + 1], BATCH)?;
             for (key, value) in &some {
                 let stored: Extents = self.decode(value)?;
-                let found =
-                    keys::parse_nid(keys::REFS, key).and_then(|(region, _)| walk.refs.regions.get(&region));
+                let found = keys::parse_object_id(keys::REFS, key)
+                    .and_then(|(region, _)| walk.refs.regions.get(&region));
                 unseen -= usize::from(found.is_some());
                 wrong += u64::from(found.is_none_or(|(extents, _)| **extents != stored));
             }
@@ -203,8 +203,8 @@ impl State {
             let mut some = self.list(coll, &start, BATCH + 1)?;
             let next = if some.len() > BATCH { some.pop() } else { None };
             for oid in &some {
-                let nid = self.find(coll, oid)?;
-                visit(self, nid)?;
+                let object_id = self.find(coll, oid)?;
+                visit(self, object_id)?;
                 self.evict();
             }
             let Some(next) = next else { return Ok(()) };
@@ -219,18 +219,18 @@ impl State {
         mut seen: Option<BTreeSet<u64>>,
     ) -> Result<Usage, StoreError> {
         let mut usage = Usage::default();
-        self.for_each_object(coll, |s, nid| {
-            let size = s.node(nid).rec.size;
-            let (first, end) = keys::nid_range(keys::CHUNK, nid);
+        self.for_each_object(coll, |s, object_id| {
+            let size = s.node(object_id).rec.size;
+            let (first, end) = keys::object_range(keys::CHUNK, object_id);
             let last = split_unit(size / UNIT_BYTES);
             for (key, value) in s.index_scan(&first, &end, usize::MAX)? {
                 let chunk: Chunk = s.decode(&value)?;
                 usage.units += chunk.allocated() as i64;
-                if key == keys::chunk(nid, last.0) && chunk.is_allocated(last.1) {
+                if key == keys::chunk(object_id, last.0) && chunk.is_allocated(last.1) {
                     usage.slack += (size.next_multiple_of(UNIT_BYTES) - size) as i64;
                 }
                 let Some(seen) = &mut seen else { continue };
-                for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+                for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
                     usage.shared += i64::from(s.sharers(unit)? > 0 && !seen.insert(unit));
                 }
             }
@@ -246,10 +246,10 @@ impl State {
     ) -> Result<(), StoreError> {
         let (mut done, total) = (0, self.data_units * UNIT_BYTES);
         for coll in self.colls.keys().copied().collect::<Vec<_>>() {
-            self.for_each_object(coll, |s, nid| {
-                for (off, len) in s.extents(nid, 0, u64::MAX)? {
+            self.for_each_object(coll, |s, object_id| {
+                for (off, len) in s.extents(object_id, 0, u64::MAX)? {
                     for at in (off..off + len).step_by(READ_BYTES as usize) {
-                        match s.read(nid, at, READ_BYTES.min(off + len - at)) {
+                        match s.read(object_id, at, READ_BYTES.min(off + len - at)) {
                             Ok(bytes) => done += bytes.len() as u64,
                             Err(StoreError::Corrupt { oid, offset }) => {
                                 faults.push(Fault::Data { coll, oid, offset });

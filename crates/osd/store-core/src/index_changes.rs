@@ -6,7 +6,7 @@
 use crate::bitmap::units_of;
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::keys::{self, KeySpace};
-use crate::node::{Chunk, OmapLayer, Place, Rec};
+use crate::node::{Chunk, OmapLayer, Rec, UnitLocation};
 use crate::omap_key::OmapKey;
 use crate::refs::Extents;
 use crate::schedule::SLICE_MAX;
@@ -26,7 +26,7 @@ pub enum Item {
     /// Removes all keys from the first up to the second.
     Gone(Bytes, Bytes),
     Omap {
-        nid: u64,
+        object_id: u64,
         layer: Rc<OmapLayer>,
         /// The last key that is done.
         after: Option<OmapKey>,
@@ -34,7 +34,7 @@ pub enum Item {
     /// The name is boxed: a freeze makes thousands of items, and most are chunks.
     Object(KeySpace, Box<HObject>, Option<Rc<Rec>>),
     Chunk {
-        nid: u64,
+        object_id: u64,
         idx: u32,
         chunk: Option<Rc<Chunk>>,
         /// Its bytes are likely to be read here.
@@ -54,7 +54,7 @@ impl Item {
 
 /// A unit whose bytes a slice has written.
 pub struct Homed {
-    pub nid: u64,
+    pub object_id: u64,
     pub idx: u32,
     pub i: usize,
     /// The bytes that were written; still the newest if the live chunk has the same buffer.
@@ -109,12 +109,12 @@ impl IndexChanges {
                     let _ = load_range(cx.io, cx.cache, cx.durable, first, end);
                     Vec::new()
                 }
-                Item::Omap { nid, layer, after } => omap_behind(layer, after.as_ref())
+                Item::Omap { object_id, layer, after } => omap_behind(layer, after.as_ref())
                     .take(left)
-                    .map(|(k, _)| keys::omap(*nid, k.as_slice()))
+                    .map(|(k, _)| keys::omap(*object_id, k.as_slice()))
                     .collect(),
                 Item::Object(space, oid, _) => vec![keys::object(*space, oid)],
-                Item::Chunk { nid, idx, .. } => vec![keys::chunk(*nid, *idx)],
+                Item::Chunk { object_id, idx, .. } => vec![keys::chunk(*object_id, *idx)],
                 Item::Layout => Vec::new(),
                 Item::Region(region, _) => vec![keys::region(*region)],
             };
@@ -173,26 +173,26 @@ impl IndexChanges {
                 done?;
                 self.entries += 1;
             }
-            Item::Omap { nid, layer, after } => {
+            Item::Omap { object_id, layer, after } => {
                 for (key, value) in omap_behind(layer, after.as_ref()) {
                     if self.is_full() {
                         return Ok(false);
                     }
-                    self.put(cx, keys::omap(*nid, key.as_slice()), value.clone())?;
+                    self.put(cx, keys::omap(*object_id, key.as_slice()), value.clone())?;
                     *after = Some(key.clone());
                 }
             }
             Item::Object(space, oid, rec) => {
                 self.put(cx, keys::object(*space, oid), rec.as_ref().map(|r| r.to_bytes()))?;
             }
-            Item::Chunk { nid, idx, chunk, read_soon } => {
-                self.at = keys::chunk(*nid, *idx);
+            Item::Chunk { object_id, idx, chunk, read_soon } => {
+                self.at = keys::chunk(*object_id, *idx);
                 let mut value = None;
                 if let Some(chunk) = chunk.as_ref().filter(|c| !c.is_empty()) {
                     // Units are taken only when nothing can miss any more.
                     self.writer.reach(cx, &self.at)?;
                     let before = self.homed.len();
-                    value = Some(self.home(cx, chunk, *nid, *idx)?);
+                    value = Some(self.home(cx, chunk, *object_id, *idx)?);
                     for h in &self.homed[before..] {
                         self.bytes += h.bytes.len();
                         writes.push(UnitWrite {
@@ -220,23 +220,37 @@ impl IndexChanges {
 
     /// Gives the units in memory of a frozen chunk a home: the one that they had, or a new one. Answers the
     /// chunk's value.
-    fn home(&mut self, cx: &mut Ctx<'_>, chunk: &Chunk, nid: u64, idx: u32) -> Result<Bytes, WriteError> {
+    fn home(
+        &mut self,
+        cx: &mut Ctx<'_>,
+        chunk: &Chunk,
+        object_id: u64,
+        idx: u32,
+    ) -> Result<Bytes, WriteError> {
         if chunk.mem_units().is_empty() {
             return Ok(denc::to_bytes(chunk, Features::ALL));
         }
-        let homeless = chunk.mem_units().iter().filter(|(i, _)| chunk.place(*i as usize).unit().is_none());
+        let homeless = chunk.mem_units().iter().filter(|(i, _)| chunk.location(*i as usize).unit().is_none());
         let runs =
             cx.space.take(cx.io, homeless.count() as u32, Purpose::Checkpoint).ok_or(WriteError::NoSpace)?;
         let mut fresh = units_of(&runs);
         let mut stored = chunk.clone();
         for (i, bytes) in chunk.mem_units() {
             let i = usize::from(*i);
-            let old = chunk.place(i).unit();
+            let old = chunk.location(i).unit();
             let unit = old.or_else(|| fresh.next()).expect("as many as were asked for");
             let crc = crc32c::crc32c(bytes);
             stored.set_mem(i, None);
-            stored.set_place(i, Place::Disk(unit, crc));
-            self.homed.push(Homed { nid, idx, i, bytes: bytes.clone(), unit, crc, in_place: old.is_some() });
+            stored.set_location(i, UnitLocation::Disk(unit, crc));
+            self.homed.push(Homed {
+                object_id,
+                idx,
+                i,
+                bytes: bytes.clone(),
+                unit,
+                crc,
+                in_place: old.is_some(),
+            });
         }
         Ok(denc::to_bytes(&stored, Features::ALL))
     }

@@ -7,7 +7,7 @@
 //! - `50`: the layout of the space map; `50 01`: that of the db device
 //! - `60 region`: the shared extents of a region
 //!
-//! All integers are big-endian. The store knows an object by a number (`nid`) that is never used twice. So a
+//! All integers are big-endian. The store knows an object by a number (`object_id`) that is never used twice. So a
 //! rename moves one record, and a removal deletes two ranges of keys. An object's key sorts as [`HObject`]
 //! does: by the bit-reversed hash first.
 
@@ -124,18 +124,18 @@ pub fn object(c: KeySpace, o: &HObject) -> Bytes {
     k.into()
 }
 /// Key of an omap pair.
-pub fn omap(nid: u64, key: &[u8]) -> Bytes {
+pub fn omap(object_id: u64, key: &[u8]) -> Bytes {
     let mut k = Vec::with_capacity(9 + key.len());
     k.push(OMAP);
-    k.extend_from_slice(&nid.to_be_bytes());
+    k.extend_from_slice(&object_id.to_be_bytes());
     k.extend_from_slice(key);
     k.into()
 }
 /// Key of an extent chunk.
-pub fn chunk(nid: u64, idx: u32) -> Bytes {
+pub fn chunk(object_id: u64, idx: u32) -> Bytes {
     let mut k = Vec::with_capacity(13);
     k.push(CHUNK);
-    k.extend_from_slice(&nid.to_be_bytes());
+    k.extend_from_slice(&object_id.to_be_bytes());
     k.extend_from_slice(&idx.to_be_bytes());
     k.into()
 }
@@ -157,9 +157,9 @@ pub fn successor(key: Bytes) -> Bytes {
     k.into()
 }
 /// First key and key behind the last of an object number in a class.
-pub fn nid_range(class: u8, nid: u64) -> (Bytes, Bytes) {
+pub fn object_range(class: u8, object_id: u64) -> (Bytes, Bytes) {
     let mut k = vec![class];
-    k.extend_from_slice(&nid.to_be_bytes());
+    k.extend_from_slice(&object_id.to_be_bytes());
     let end = behind(&k);
     (k.into(), end)
 }
@@ -227,7 +227,7 @@ pub fn parse_object(key: &[u8]) -> Option<(KeySpace, HObject)> {
     c.0.is_empty().then_some((space, HObject { key, name, snap, hash, max: false, nspace, pool }))
 }
 /// Object number and rest of an omap or chunk key.
-pub fn parse_nid(class: u8, key: &[u8]) -> Option<(u64, &[u8])> {
+pub fn parse_object_id(class: u8, key: &[u8]) -> Option<(u64, &[u8])> {
     let mut c = Cursor(key.strip_prefix(&[class])?);
     Some((u64::from_be_bytes(c.n()?), c.0))
 }

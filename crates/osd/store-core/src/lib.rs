@@ -37,6 +37,7 @@ mod crc;
 mod db;
 mod defrag;
 mod device;
+mod free_space;
 mod fsck;
 pub mod fuzz;
 mod index_changes;
@@ -56,7 +57,6 @@ mod read;
 mod reader;
 mod refs;
 mod replay;
-mod room;
 mod schedule;
 mod sharing;
 pub mod simdev;
@@ -308,7 +308,7 @@ impl Store {
     }
     /// Where an object lies.
     pub fn locate(&self, coll: CollId, oid: &HObject) -> Result<Location, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.locate(nid))
+        self.read_state(coll, oid, |s, object_id| s.locate(object_id))
     }
     fn read_state<T>(
         &self,
@@ -317,8 +317,8 @@ impl Store {
         f: impl FnOnce(&mut State, u64) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let s = &mut *self.state.borrow_mut();
-        let nid = s.find(coll, oid)?;
-        let got = f(s, nid);
+        let object_id = s.find(coll, oid)?;
+        let got = f(s, object_id);
         s.evict();
         got
     }
@@ -443,10 +443,10 @@ impl ObjectStore for Store {
         s.level = s.level.max(level);
     }
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
-        self.read_state(coll, oid, |s, nid| Ok(ObjectStat { size: s.node(nid).rec.size }))
+        self.read_state(coll, oid, |s, object_id| Ok(ObjectStat { size: s.node(object_id).rec.size }))
     }
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.read(nid, off, len))
+        self.read_state(coll, oid, |s, object_id| s.read(object_id, off, len))
     }
     fn read_into(
         &self,
@@ -457,7 +457,7 @@ impl ObjectStore for Store {
         out: &mut Vec<u8>,
         seed: u32,
     ) -> Result<Option<u32>, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.read_into(nid, off, len, out, seed))
+        self.read_state(coll, oid, |s, object_id| s.read_into(object_id, off, len, out, seed))
     }
     fn extents(
         &self,
@@ -466,13 +466,13 @@ impl ObjectStore for Store {
         off: u64,
         len: u64,
     ) -> Result<Vec<(u64, u64)>, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.extents(nid, off, len))
+        self.read_state(coll, oid, |s, object_id| s.extents(object_id, off, len))
     }
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.read_state(coll, oid, |s, nid| Ok(s.node(nid).rec.attr(name).cloned()))
+        self.read_state(coll, oid, |s, object_id| Ok(s.node(object_id).rec.attr(name).cloned()))
     }
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        self.read_state(coll, oid, |s, nid| Ok(s.node(nid).rec.attrs.clone()))
+        self.read_state(coll, oid, |s, object_id| Ok(s.node(object_id).rec.attrs.clone()))
     }
     fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
         self.state.borrow_mut().recent_node(coll, oid)?.decoded.clone()
@@ -483,10 +483,10 @@ impl ObjectStore for Store {
         }
     }
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError> {
-        self.read_state(coll, oid, |s, nid| Ok(s.node(nid).rec.header.clone()))
+        self.read_state(coll, oid, |s, object_id| Ok(s.node(object_id).rec.header.clone()))
     }
     fn omap_get(&self, coll: CollId, oid: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.omap_get(nid, key))
+        self.read_state(coll, oid, |s, object_id| s.omap_get(object_id, key))
     }
     fn omap_list(
         &self,
@@ -495,7 +495,7 @@ impl ObjectStore for Store {
         after: Option<&[u8]>,
         max: usize,
     ) -> Result<Vec<OmapEntry>, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.omap_list(nid, after, max))
+        self.read_state(coll, oid, |s, object_id| s.omap_list(object_id, after, max))
     }
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.state.borrow_mut().list(coll, start, max)
@@ -523,8 +523,8 @@ impl ObjectStore for Store {
     fn statfs(&self) -> StoreStatfs {
         self.state.borrow().statfs()
     }
-    fn make_room(&mut self) {
-        self.state.get_mut().make_room();
+    fn reclaim_space(&mut self) {
+        self.state.get_mut().reclaim_space();
     }
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         let pools = usage::by_pool(self.state.borrow().colls.iter().map(|(id, coll)| (*id, coll.usage)));

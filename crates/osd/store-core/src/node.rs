@@ -23,7 +23,7 @@ pub const CHUNK_BYTES: u64 = CHUNK_UNITS as u64 * UNIT_BYTES;
 
 /// Where a unit of an object is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum UnitLocation {
     /// Nowhere: it reads as zeros.
     Hole,
     /// Lost: a part of it was overwritten while the rest could not be read. Reads fail until all of it is
@@ -33,14 +33,14 @@ pub enum Place {
     Disk(u64, u32),
 }
 
-impl Place {
+impl UnitLocation {
     /// Its unit of the data device.
     pub fn unit(self) -> Option<u64> {
-        if let Place::Disk(unit, _) = self { Some(unit) } else { None }
+        if let UnitLocation::Disk(unit, _) = self { Some(unit) } else { None }
     }
 }
 
-/// [`Place`] in 12 bytes.
+/// [`UnitLocation`] in 12 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Unit {
     lo: u32,
@@ -66,20 +66,20 @@ impl Default for Chunk {
 
 impl Chunk {
     /// The unit's home; what [`Chunk::mem`] has is newer.
-    pub fn place(&self, i: usize) -> Place {
+    pub fn location(&self, i: usize) -> UnitLocation {
         match self.units[i] {
-            HOLE => Place::Hole,
-            BAD => Place::Bad,
-            u => Place::Disk(u64::from(u.hi) << 32 | u64::from(u.lo), u.crc),
+            HOLE => UnitLocation::Hole,
+            BAD => UnitLocation::Bad,
+            u => UnitLocation::Disk(u64::from(u.hi) << 32 | u64::from(u.lo), u.crc),
         }
     }
     /// Sets the unit's home; answers the old one.
-    pub fn set_place(&mut self, i: usize, place: Place) -> Place {
-        let old = self.place(i);
-        self.units[i] = match place {
-            Place::Hole => HOLE,
-            Place::Bad => BAD,
-            Place::Disk(unit, crc) => Unit { lo: unit as u32, hi: (unit >> 32) as u32, crc },
+    pub fn set_location(&mut self, i: usize, location: UnitLocation) -> UnitLocation {
+        let old = self.location(i);
+        self.units[i] = match location {
+            UnitLocation::Hole => HOLE,
+            UnitLocation::Bad => BAD,
+            UnitLocation::Disk(unit, crc) => Unit { lo: unit as u32, hi: (unit >> 32) as u32, crc },
         };
         old
     }
@@ -128,16 +128,16 @@ impl Encode for Chunk {
         while i < CHUNK_UNITS {
             let start = i;
             i += 1;
-            match self.place(start) {
-                Place::Hole => {}
-                Place::Bad => {
-                    while i < CHUNK_UNITS && self.place(i) == Place::Bad {
+            match self.location(start) {
+                UnitLocation::Hole => {}
+                UnitLocation::Bad => {
+                    while i < CHUNK_UNITS && self.location(i) == UnitLocation::Bad {
                         i += 1;
                     }
                     e.raw(&[start as u8, (i - start) as u8, 2]);
                 }
-                Place::Disk(unit, _) => {
-                    let next = |i: usize| matches!(self.place(i), Place::Disk(u, _) if u == unit + (i - start) as u64);
+                UnitLocation::Disk(unit, _) => {
+                    let next = |i: usize| matches!(self.location(i), UnitLocation::Disk(u, _) if u == unit + (i - start) as u64);
                     while i < CHUNK_UNITS && next(i) {
                         i += 1;
                     }
@@ -174,11 +174,11 @@ impl Decode for Chunk {
                         return Err(bad(unit));
                     }
                     for k in 0..n {
-                        c.set_place(start + k, Place::Disk(unit + k as u64, d.u32()?));
+                        c.set_location(start + k, UnitLocation::Disk(unit + k as u64, d.u32()?));
                     }
                 }
                 2 => (start..at).for_each(|k| {
-                    c.set_place(k, Place::Bad);
+                    c.set_location(k, UnitLocation::Bad);
                 }),
                 other => return Err(bad(other.into())),
             }
@@ -191,7 +191,7 @@ impl Decode for Chunk {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rec {
     /// The object's number.
-    pub nid: u64,
+    pub object_id: u64,
     /// Length in bytes.
     pub size: u64,
     /// Omap header.
@@ -223,7 +223,7 @@ impl Rec {
 impl Encode for Rec {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
-            e.u64(self.nid);
+            e.u64(self.object_id);
             e.u64(self.size);
             e.blob(&self.header);
             e.count(self.attrs.len());
@@ -237,7 +237,7 @@ impl Encode for Rec {
 impl Decode for Rec {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("object record", 1)?;
-        let (nid, size, header) = (d.u64()?, d.u64()?, d.blob()?);
+        let (object_id, size, header) = (d.u64()?, d.u64()?, d.blob()?);
         let n = d.count("xattrs", 8)?;
         let mut attrs: Vec<(Bytes, Bytes)> = Vec::with_capacity(n);
         for _ in 0..n {
@@ -247,7 +247,7 @@ impl Decode for Rec {
             }
             attrs.push(pair);
         }
-        Ok(Rec { nid, size, header, attrs })
+        Ok(Rec { object_id, size, header, attrs })
     }
 }
 impl Rec {
@@ -340,15 +340,15 @@ pub struct Node {
     /// Used since the cache's hand went by.
     pub touched: bool,
     /// The data written last is likely to be read here.
-    pub read_here: bool,
+    pub will_read: bool,
     /// What its record adds to [`crate::nodes::Nodes::record_bytes`].
     pub counted_bytes: u64,
 }
 
 impl Node {
     /// An object that was just created.
-    pub fn new(coll: CollId, space: KeySpace, oid: HObject, nid: u64) -> Self {
-        let rec = Rc::new(Rec { nid, ..Rec::default() });
+    pub fn new(coll: CollId, space: KeySpace, oid: HObject, object_id: u64) -> Self {
+        let rec = Rc::new(Rec { object_id, ..Rec::default() });
         Node::loaded(coll, space, oid, rec, false)
     }
     /// An object with a record.
@@ -366,7 +366,7 @@ impl Node {
             generation: 0,
             in_tree,
             touched: true,
-            read_here: false,
+            will_read: false,
             counted_bytes: 0,
         }
     }
@@ -385,10 +385,10 @@ mod tests {
     fn a_chunk_comes_back_from_its_bytes() {
         let mut c = Chunk::default();
         for i in [0, 1, 2, 5, 9, 10, 63] {
-            c.set_place(i, Place::Disk(1000 + i as u64, i as u32 * 7));
+            c.set_location(i, UnitLocation::Disk(1000 + i as u64, i as u32 * 7));
         }
-        c.set_place(20, Place::Bad);
-        c.set_place(21, Place::Disk(1 << 40, 3));
+        c.set_location(20, UnitLocation::Bad);
+        c.set_location(21, UnitLocation::Disk(1 << 40, 3));
         let b = denc::to_bytes(&c, Features::ALL);
         assert_eq!(denc::from_bytes_exact::<Chunk>(&b).unwrap(), c);
         for n in 1..b.len() {

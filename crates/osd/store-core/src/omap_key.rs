@@ -54,8 +54,8 @@ mod tests {
 
     #[test]
     fn keys_sort_as_their_bytes() {
-        let mut dice = dice::Dice::new(1);
-        let mut key = || (0..dice.below(20)).map(|_| u8::from(dice.one_in(12))).collect::<Vec<u8>>();
+        let mut rng = rng::Rng::new(1);
+        let mut key = || (0..rng.below(20)).map(|_| u8::from(rng.one_in(12))).collect::<Vec<u8>>();
         for _ in 0..5000 {
             let (a, b) = (key(), key());
             assert_eq!(OmapKey::new(&a).as_slice(), a);

@@ -130,7 +130,7 @@ pub fn inner_entry_len(key: &[u8], child: &PageRef) -> usize {
     4 + key.len() + child.encoded_len()
 }
 /// Bytes that entries have in a page of the usual size.
-pub const PAGE_ROOM: usize = PAGE_TARGET - HEADER_BYTES;
+pub const PAGE_CAPACITY: usize = PAGE_TARGET - HEADER_BYTES;
 
 impl Page {
     /// Height: 0 for a leaf.

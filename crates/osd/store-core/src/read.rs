@@ -5,7 +5,7 @@ use crate::bitmap::Run;
 use crate::crc::RunCrc;
 use crate::device::UNIT_BYTES;
 use crate::keys;
-use crate::node::{CHUNK_UNITS, Chunk, Place};
+use crate::node::{CHUNK_UNITS, Chunk, UnitLocation};
 use crate::reader::{READ_UNITS_MAX, ReadError};
 use crate::state::{State, chunk_of, split_unit};
 use bytes::Bytes;
@@ -46,9 +46,9 @@ enum Piece {
 
 impl State {
     /// Bytes of an object. Those that come from the device are verified by their checksums.
-    pub fn read(&mut self, nid: u64, off: u64, len: u64) -> Result<Bytes, StoreError> {
-        let Some(range) = self.clip(nid, off, len) else { return Ok(Bytes::new()) };
-        let pieces = self.pieces(nid, &range)?;
+    pub fn read(&mut self, object_id: u64, off: u64, len: u64) -> Result<Bytes, StoreError> {
+        let Some(range) = self.clip(object_id, off, len) else { return Ok(Bytes::new()) };
+        let pieces = self.pieces(object_id, &range)?;
         let wanted = range.skip..range.skip + range.want;
 
         // One unit in memory is shared, and not copied.
@@ -58,26 +58,26 @@ impl State {
 
         // A checksum covers a whole unit, so whole units are read.
         let mut out = Vec::with_capacity(range.unit_bytes());
-        self.gather(nid, &range, pieces, &mut out, None)?;
+        self.gather(object_id, &range, pieces, &mut out, None)?;
         Ok(Bytes::from(out).slice(wanted))
     }
 
     /// The same behind what `out` has; answers the checksum of a long piece of whole units.
     pub fn read_into(
         &mut self,
-        nid: u64,
+        object_id: u64,
         off: u64,
         len: u64,
         out: &mut Vec<u8>,
         seed: u32,
     ) -> Result<Option<u32>, StoreError> {
-        let Some(range) = self.clip(nid, off, len) else { return Ok(None) };
-        let pieces = self.pieces(nid, &range)?;
+        let Some(range) = self.clip(object_id, off, len) else { return Ok(None) };
+        let pieces = self.pieces(object_id, &range)?;
         let start = out.len();
         out.reserve_exact(range.unit_bytes());
         let whole = range.skip == 0 && range.want == range.unit_bytes();
         let mut crc = (whole && range.want >= KNOWN_CRC_BYTES_MIN).then_some(RunCrc::behind(seed));
-        self.gather(nid, &range, pieces, out, crc.as_mut())?;
+        self.gather(object_id, &range, pieces, out, crc.as_mut())?;
         if range.skip > 0 {
             out.drain(start..start + range.skip);
         }
@@ -86,8 +86,8 @@ impl State {
     }
 
     /// The units that a read touches; `None` when it is empty.
-    fn clip(&mut self, nid: u64, off: u64, len: u64) -> Option<Range> {
-        let end = off.saturating_add(len).min(self.node(nid).rec.size);
+    fn clip(&mut self, object_id: u64, off: u64, len: u64) -> Option<Range> {
+        let end = off.saturating_add(len).min(self.node(object_id).rec.size);
         (off < end).then(|| Range {
             first: off / UNIT_BYTES,
             last: (end - 1) / UNIT_BYTES,
@@ -97,7 +97,7 @@ impl State {
     }
 
     /// Where the units are. Neighbours on the device become one piece, and so one read.
-    fn pieces(&mut self, nid: u64, range: &Range) -> Result<Vec<Piece>, StoreError> {
+    fn pieces(&mut self, object_id: u64, range: &Range) -> Result<Vec<Piece>, StoreError> {
         let mut pieces: Vec<Piece> = Vec::new();
         let mut loaded_index = None;
         let mut chunk: Option<Rc<Chunk>> = None;
@@ -105,7 +105,7 @@ impl State {
         for unit in range.first..=range.last {
             let (chunk_index, slot) = split_unit(unit);
             if loaded_index != Some(chunk_index) {
-                chunk = self.chunk(nid, chunk_index)?;
+                chunk = self.chunk(object_id, chunk_index)?;
                 loaded_index = Some(chunk_index);
             }
 
@@ -115,24 +115,24 @@ impl State {
                 pieces.push(Piece::Mem(bytes.clone()));
                 continue;
             }
-            let place = chunk.as_ref().map_or(Place::Hole, |chunk| chunk.place(slot));
-            if let Place::Disk(device_unit, _) = place
+            let location = chunk.as_ref().map_or(UnitLocation::Hole, |chunk| chunk.location(slot));
+            if let UnitLocation::Disk(device_unit, _) = location
                 && let Some(bytes) = self.unwritten_unit(device_unit)
             {
                 pieces.push(Piece::Mem(bytes));
                 continue;
             }
 
-            match (place, pieces.last_mut()) {
-                (Place::Bad, _) => return Err(self.corrupt(nid, unit)),
-                (Place::Hole, Some(Piece::Zeros(count))) => *count += 1,
-                (Place::Hole, _) => pieces.push(Piece::Zeros(1)),
-                (Place::Disk(device_unit, crc), Some(Piece::Disk(start, crcs)))
+            match (location, pieces.last_mut()) {
+                (UnitLocation::Bad, _) => return Err(self.corrupt(object_id, unit)),
+                (UnitLocation::Hole, Some(Piece::Zeros(count))) => *count += 1,
+                (UnitLocation::Hole, _) => pieces.push(Piece::Zeros(1)),
+                (UnitLocation::Disk(device_unit, crc), Some(Piece::Disk(start, crcs)))
                     if *start + crcs.len() as u64 == device_unit && crcs.len() < READ_UNITS_MAX as usize =>
                 {
                     crcs.push(crc);
                 }
-                (Place::Disk(device_unit, crc), _) => pieces.push(Piece::Disk(device_unit, vec![crc])),
+                (UnitLocation::Disk(device_unit, crc), _) => pieces.push(Piece::Disk(device_unit, vec![crc])),
             }
         }
         Ok(pieces)
@@ -141,7 +141,7 @@ impl State {
     /// Appends the pieces' bytes to `out`, and adds their checksums to `crc`. A failure appends nothing.
     fn gather(
         &mut self,
-        nid: u64,
+        object_id: u64,
         range: &Range,
         pieces: Vec<Piece>,
         out: &mut Vec<u8>,
@@ -149,7 +149,7 @@ impl State {
     ) -> Result<(), StoreError> {
         let start = out.len();
         let device_reads = pieces.iter().filter(|piece| matches!(piece, Piece::Disk(..))).count();
-        self.note_use(nid, range.first * UNIT_BYTES..(range.last + 1) * UNIT_BYTES, device_reads > 2);
+        self.note_use(object_id, range.first * UNIT_BYTES..(range.last + 1) * UNIT_BYTES, device_reads > 2);
 
         let mut pieces = pieces.into_iter();
         while let Some(piece) = pieces.next() {
@@ -172,7 +172,7 @@ impl State {
                     out.extend_from_slice(&bytes);
                 }
                 Piece::Disk(device_unit, crcs) => {
-                    if let Err(error) = self.read_units(nid, unit, device_unit, &crcs, out) {
+                    if let Err(error) = self.read_units(object_id, unit, device_unit, &crcs, out) {
                         out.truncate(start);
                         // The op will run again. All the rest is fetched now, so that it waits only once.
                         if error == StoreError::NotCached {
@@ -191,7 +191,7 @@ impl State {
 
         if device_reads > crate::defrag::READS_MAX
             && !self.config.is_rotational
-            && let Err(error) = self.defragment(nid, range.first, &out[start..])
+            && let Err(error) = self.defragment(object_id, range.first, &out[start..])
         {
             out.truncate(start);
             return Err(error);
@@ -212,7 +212,7 @@ impl State {
     /// Reads neighbouring units, and verifies each. `unit` is the first one's number in its object.
     fn read_units(
         &mut self,
-        nid: u64,
+        object_id: u64,
         unit: u64,
         device_unit: u64,
         crcs: &[u32],
@@ -230,28 +230,28 @@ impl State {
         let run = (device_unit, crcs.len() as u32);
         match self.io.read(run, self.io.data_source(), out, &mut verify) {
             Ok(true) if verified_units == crcs.len() => Ok(()),
-            Ok(_) => Err(self.corrupt(nid, unit + verified_units as u64)),
+            Ok(_) => Err(self.corrupt(object_id, unit + verified_units as u64)),
             // An unreadable sector costs one object, which the PG can recover. It does not stop the store.
-            Err(ReadError::Device(_)) => Err(self.corrupt(nid, unit)),
+            Err(ReadError::Device(_)) => Err(self.corrupt(object_id, unit)),
             Err(ReadError::NotCached) => Err(StoreError::NotCached),
         }
     }
 
-    fn corrupt(&mut self, nid: u64, unit: u64) -> StoreError {
-        StoreError::Corrupt { oid: self.node(nid).oid.clone(), offset: unit * UNIT_BYTES }
+    fn corrupt(&mut self, object_id: u64, unit: u64) -> StoreError {
+        StoreError::Corrupt { oid: self.node(object_id).oid.clone(), offset: unit * UNIT_BYTES }
     }
 
     /// Allocated ranges.
-    pub fn extents(&mut self, nid: u64, off: u64, len: u64) -> Result<Vec<(u64, u64)>, StoreError> {
-        let size = self.node(nid).rec.size;
+    pub fn extents(&mut self, object_id: u64, off: u64, len: u64) -> Result<Vec<(u64, u64)>, StoreError> {
+        let size = self.node(object_id).rec.size;
         let end = off.saturating_add(len).min(size);
         let mut out: Vec<(u64, u64)> = Vec::new();
         if off >= end {
             return Ok(out);
         }
-        self.load_chunks(nid, chunk_of(off), chunk_of(end - 1))?;
+        self.load_chunks(object_id, chunk_of(off), chunk_of(end - 1))?;
         let range = chunk_of(off)..=chunk_of(end - 1);
-        for (idx, slot) in self.node(nid).chunks.range(range) {
+        for (idx, slot) in self.node(object_id).chunks.range(range) {
             let Some(chunk) = &slot.chunk else { continue };
             for i in (0..CHUNK_UNITS).filter(|i| chunk.is_allocated(*i)) {
                 let start = (u64::from(*idx) * CHUNK_UNITS as u64 + i as u64) * UNIT_BYTES;
@@ -266,12 +266,13 @@ impl State {
         Ok(out)
     }
 
-    pub fn locate(&mut self, nid: u64) -> Result<crate::Location, StoreError> {
-        self.load_chunks(nid, 0, u32::MAX)?;
-        let node = &self.nodes[nid];
+    pub fn locate(&mut self, object_id: u64) -> Result<crate::Location, StoreError> {
+        self.load_chunks(object_id, 0, u32::MAX)?;
+        let node = &self.nodes[object_id];
         let chunks = node.chunks.values().filter_map(|slot| slot.chunk.as_deref());
-        let units = chunks
-            .flat_map(|c| (0..CHUNK_UNITS).filter(|i| c.mem(*i).is_none()).filter_map(|i| c.place(i).unit()));
+        let units = chunks.flat_map(|c| {
+            (0..CHUNK_UNITS).filter(|i| c.mem(*i).is_none()).filter_map(|i| c.location(i).unit())
+        });
         let data =
             units.filter(|unit| self.unwritten_unit(*unit).is_none()).map(|unit| unit * UNIT_BYTES).collect();
         let key = keys::object(node.space, &node.oid);
@@ -282,8 +283,8 @@ impl State {
     }
 
     /// One omap value.
-    pub fn omap_get(&mut self, nid: u64, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let node = self.node(nid);
+    pub fn omap_get(&mut self, object_id: u64, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let node = self.node(object_id);
         for layer in [Some(&node.active), node.frozen.as_deref()].into_iter().flatten() {
             if let Some(v) = layer.map.get(key) {
                 return Ok(v.clone());
@@ -295,22 +296,22 @@ impl State {
         if !node.in_tree {
             return Ok(None);
         }
-        self.index_get(&keys::omap(nid, key))
+        self.index_get(&keys::omap(object_id, key))
     }
 
     /// Omap pairs behind `after`, ascending: a merge of both layers and the index.
     pub fn omap_list(
         &mut self,
-        nid: u64,
+        object_id: u64,
         after: Option<&[u8]>,
         max: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let node = &self.nodes[nid];
+        let node = &self.nodes[object_id];
         let frozen = node.frozen.clone();
-        let end = keys::nid_range(keys::OMAP, nid).1;
+        let end = keys::object_range(keys::OMAP, object_id).1;
         let mut from = match after {
-            None => keys::nid_range(keys::OMAP, nid).0,
-            Some(k) => keys::successor(keys::omap(nid, k)),
+            None => keys::object_range(keys::OMAP, object_id).0,
+            Some(k) => keys::successor(keys::omap(object_id, k)),
         };
         let mut tree: VecDeque<(Bytes, Bytes)> = VecDeque::new();
         let mut tree_ended = !node.in_tree;

@@ -112,10 +112,10 @@ mod tests {
 
     #[test]
     fn extents_agree_with_a_count_for_each_unit_and_stay_joined() {
-        let (mut dice, mut extents, mut model) = (dice::Dice::new(2), Extents::default(), [0; 512]);
+        let (mut rng, mut extents, mut model) = (rng::Rng::new(2), Extents::default(), [0; 512]);
         for _ in 0..3000 {
-            let unit = (500 + dice.below(24)) % 512;
-            model[unit as usize] = dice.below(3) as u32;
+            let unit = (500 + rng.below(24)) % 512;
+            model[unit as usize] = rng.below(3) as u32;
             extents.set(unit, model[unit as usize]);
             assert!((500..524).all(|u| extents.sharers(u) == model[u as usize % 512]));
             assert_eq!(extents.0.len(), model.chunk_by(|a, b| a == b).filter(|run| run[0] > 0).count());

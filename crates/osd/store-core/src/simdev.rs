@@ -7,7 +7,7 @@
 
 use crate::device::{Dev, DeviceError, IoBatch, IoDone, IoStep, ReadDevice, ReadDone, ReadRequest};
 use bytes::Bytes;
-use dice::Dice;
+use rng::Rng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -59,7 +59,7 @@ struct Inner {
     bad: Vec<(u64, u64)>,
     reads: (u64, u64),
     hit_rate: u32,
-    cache_dice: Dice,
+    cache_rng: Rng,
 }
 impl Inner {
     fn disk(&mut self, dev: Dev) -> &mut Disk {
@@ -89,7 +89,7 @@ impl SimDevice {
             bad: vec![],
             reads: (0, 0),
             hit_rate: 256,
-            cache_dice: Dice::new(1),
+            cache_rng: Rng::new(1),
         };
         SimDevice { inner: Rc::new(RefCell::new(inner)) }
     }
@@ -193,17 +193,17 @@ impl SimDevice {
     }
     /// The devices as a power loss leaves them: separate from these, all unsynced sectors decided by the
     /// dice.
-    pub fn crashed(&self, dice: &mut Dice) -> SimDevice {
+    pub fn crashed(&self, rng: &mut Rng) -> SimDevice {
         let mut inner = self.inner.borrow().clone();
         inner.fail_at = None;
         // Now and then all or nothing, else sector by sector.
-        let mode = dice.below(4);
+        let mode = rng.below(4);
         for disk in [&mut inner.data, &mut inner.journal, &mut inner.db] {
             for (n, all) in std::mem::take(&mut disk.dirty) {
                 let pick = match mode {
                     0 => None,
                     1 => all.len().checked_sub(1),
-                    _ => (dice.below(all.len() as u64 + 1) as usize).checked_sub(1),
+                    _ => (rng.below(all.len() as u64 + 1) as usize).checked_sub(1),
                 };
                 if let Some(i) = pick {
                     disk.durable.insert(n, Box::new(all[i]));
@@ -213,8 +213,8 @@ impl SimDevice {
         SimDevice { inner: Rc::new(RefCell::new(inner)) }
     }
     /// [`SimDevice::crashed`] in place.
-    pub fn crash(&self, dice: &mut Dice) {
-        let after = self.crashed(dice);
+    pub fn crash(&self, rng: &mut Rng) {
+        let after = self.crashed(rng);
         let inner = after.inner.borrow().clone();
         *self.inner.borrow_mut() = inner;
     }
@@ -234,7 +234,7 @@ impl ReadDevice for SimDevice {
     ) -> Option<bool> {
         let hit = {
             let inner = &mut *self.inner.borrow_mut();
-            inner.cache_dice.below(256) < u64::from(inner.hit_rate)
+            inner.cache_rng.below(256) < u64::from(inner.hit_rate)
         };
         hit.then(|| self.read_checked(dev, off, len, out, check).ok())?
     }

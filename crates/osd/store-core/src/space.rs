@@ -476,8 +476,8 @@ impl Space {
             }
             let from = at.max(u64::from(g) * GROUP_UNITS);
             let end = u64::from(g) * GROUP_UNITS + u64::from(self.map.group_units(g));
-            let room = (most - self.discarding.units as u32).max(DISCARD_UNITS_MIN);
-            let run = self.map.find_in_group(from, DISCARD_UNITS_MIN, room);
+            let remaining = (most - self.discarding.units as u32).max(DISCARD_UNITS_MIN);
+            let run = self.map.find_in_group(from, DISCARD_UNITS_MIN, remaining);
             let next = run.map_or(end, |run| run.0 + u64::from(run.1));
             if let Some(run) = run {
                 self.map.fill(run, true);

@@ -12,7 +12,7 @@ use crate::coll::Coll;
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::TxnBytes;
 use crate::keys::{self, KeySpace};
-use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Place, Rec, Slot};
+use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Rec, Slot, UnitLocation};
 use crate::nodes::Nodes;
 use crate::overwrites::Overwrites;
 use crate::reader::{ReadError, Reader, Source};
@@ -104,12 +104,12 @@ pub struct State {
     pub colls_written: BTreeMap<CollId, Bytes>,
     pub names: BTreeMap<KeySpace, BTreeMap<HObject, Name>>,
     pub nodes: Nodes,
-    pub next_nid: u64,
+    pub next_object_id: u64,
 
     /// Generation that changes belong to; the newest durable one is below it.
     pub cur: u64,
     pub installed: u64,
-    pub dirty_nids: Vec<u64>,
+    pub dirty_objects: Vec<u64>,
     pub dirty_names: Vec<(KeySpace, HObject)>,
     pub killed: Vec<u64>,
     pub dirty_cost: u64,
@@ -217,38 +217,38 @@ impl State {
 
     /// The object's number, when it exists. Loads its record.
     pub fn lookup(&mut self, coll: CollId, oid: &HObject) -> Result<Option<u64>, StoreError> {
-        if let Some(nid) = self.nodes.find_recent(coll, oid) {
-            return Ok(Some(nid));
+        if let Some(object_id) = self.nodes.find_recent(coll, oid) {
+            return Ok(Some(object_id));
         }
         let Some(space) = self.colls.get(&coll).map(|c| c.space_of(oid.hash)) else { return Ok(None) };
-        let nid = match self.names.get(&space).and_then(|c| c.get(oid)) {
-            Some(Name::Node(nid)) => *nid,
+        let object_id = match self.names.get(&space).and_then(|c| c.get(oid)) {
+            Some(Name::Node(object_id)) => *object_id,
             Some(Name::Gone(_)) => return Ok(None),
             None => {
                 let Some(bytes) = self.index_get(&keys::object(space, oid))? else { return Ok(None) };
                 // A copy, or the record would keep its whole page in memory.
                 let rec: Rec = self.decode(&Bytes::copy_from_slice(&bytes))?;
-                let nid = rec.nid;
+                let object_id = rec.object_id;
                 let oid = oid.owned();
                 let node = Node::loaded(coll, space, oid.clone(), Rc::new(rec), true);
-                self.nodes.insert(nid, node);
-                self.names.entry(space).or_default().insert(oid, Name::Node(nid));
-                nid
+                self.nodes.insert(object_id, node);
+                self.names.entry(space).or_default().insert(oid, Name::Node(object_id));
+                object_id
             }
         };
-        self.nodes.note_lookup(coll, nid);
-        Ok(Some(nid))
+        self.nodes.note_lookup(coll, object_id);
+        Ok(Some(object_id))
     }
     /// The object, if it was looked up a short while ago. It reads nothing.
     pub fn recent_node(&mut self, coll: CollId, oid: &HObject) -> Option<&mut Node> {
-        let nid = self.nodes.find_recent(coll, oid).filter(|_| self.failed.is_none())?;
-        Some(self.node(nid))
+        let object_id = self.nodes.find_recent(coll, oid).filter(|_| self.failed.is_none())?;
+        Some(self.node(object_id))
     }
     /// As [`State::lookup`], for readers.
     pub fn find(&mut self, coll: CollId, oid: &HObject) -> Result<u64, StoreError> {
         self.check_alive()?;
-        if let Some(nid) = self.lookup(coll, oid)? {
-            return Ok(nid);
+        if let Some(object_id) = self.lookup(coll, oid)? {
+            return Ok(object_id);
         }
         if !self.colls.contains_key(&coll) {
             return Err(StoreError::NoColl(coll));
@@ -256,16 +256,16 @@ impl State {
         Err(StoreError::NoObject(oid.clone()))
     }
     /// An object that is in memory.
-    pub fn node(&mut self, nid: u64) -> &mut Node {
-        self.nodes.get_mut(nid).expect("looked up")
+    pub fn node(&mut self, object_id: u64) -> &mut Node {
+        self.nodes.get_mut(object_id).expect("looked up")
     }
     /// The same, about to be changed.
-    pub fn node_mut(&mut self, nid: u64) -> &mut Node {
+    pub fn node_mut(&mut self, object_id: u64) -> &mut Node {
         let cur = self.cur;
-        let node = self.nodes.get_mut(nid).expect("looked up");
+        let node = self.nodes.get_mut(object_id).expect("looked up");
         if node.generation != cur {
             node.generation = cur;
-            self.dirty_nids.push(nid);
+            self.dirty_objects.push(object_id);
             self.dirty_cost += 512;
             self.dirty_keys += 1;
             self.grown_bytes += 512;
@@ -280,55 +280,55 @@ impl State {
     }
     /// The object's number; creates the object when it is absent.
     pub fn lookup_or_create(&mut self, coll: CollId, oid: &HObject) -> Result<u64, StoreError> {
-        if let Some(nid) = self.lookup(coll, oid)? {
-            return Ok(nid);
+        if let Some(object_id) = self.lookup(coll, oid)? {
+            return Ok(object_id);
         }
         assert!(!oid.max, "HObject::MAX is no object");
         let space = self.coll_mut(coll).space_of(oid.hash);
-        let nid = self.next_nid;
-        self.next_nid += 1;
+        let object_id = self.next_object_id;
+        self.next_object_id += 1;
         let oid = oid.owned();
-        self.nodes.insert(nid, Node::new(coll, space, oid.clone(), nid));
-        self.names.entry(space).or_default().insert(oid, Name::Node(nid));
-        self.nodes.note_lookup(coll, nid);
+        self.nodes.insert(object_id, Node::new(coll, space, oid.clone(), object_id));
+        self.names.entry(space).or_default().insert(oid, Name::Node(object_id));
+        self.nodes.note_lookup(coll, object_id);
         let cur = self.cur;
-        self.node_mut(nid).rec_gen = cur;
-        Ok(nid)
+        self.node_mut(object_id).rec_gen = cur;
+        Ok(object_id)
     }
 
     /// Makes sure that the chunk's slot is known.
-    fn load_slot(&mut self, nid: u64, idx: u32) -> Result<(), StoreError> {
-        let node = self.node(nid);
+    fn load_slot(&mut self, object_id: u64, idx: u32) -> Result<(), StoreError> {
+        let node = self.node(object_id);
         if node.chunks.contains_key(&idx) {
             return Ok(());
         }
-        let bytes = if node.in_tree { self.index_get(&keys::chunk(nid, idx))? } else { None };
-        self.add_slot(nid, idx, bytes)
+        let bytes = if node.in_tree { self.index_get(&keys::chunk(object_id, idx))? } else { None };
+        self.add_slot(object_id, idx, bytes)
     }
-    fn add_slot(&mut self, nid: u64, idx: u32, bytes: Option<Bytes>) -> Result<(), StoreError> {
+    fn add_slot(&mut self, object_id: u64, idx: u32, bytes: Option<Bytes>) -> Result<(), StoreError> {
         let chunk = match bytes {
             Some(b) => Some(Rc::new(self.decode::<Chunk>(&b)?)),
             None => None,
         };
         self.slots += 1;
-        self.node(nid).chunks.insert(idx, Slot { chunk, generation: 0 });
+        self.node(object_id).chunks.insert(idx, Slot { chunk, generation: 0 });
         Ok(())
     }
     /// A chunk for reading; `None` is all hole.
-    pub fn chunk(&mut self, nid: u64, idx: u32) -> Result<Option<Rc<Chunk>>, StoreError> {
-        if let Some(slot) = self.nodes[nid].chunks.get(&idx) {
+    pub fn chunk(&mut self, object_id: u64, idx: u32) -> Result<Option<Rc<Chunk>>, StoreError> {
+        if let Some(slot) = self.nodes[object_id].chunks.get(&idx) {
             return Ok(slot.chunk.clone());
         }
-        self.load_slot(nid, idx)?;
-        Ok(self.node(nid).chunks[&idx].chunk.clone())
+        self.load_slot(object_id, idx)?;
+        Ok(self.node(object_id).chunks[&idx].chunk.clone())
     }
     /// A chunk for changing.
-    pub fn chunk_mut(&mut self, nid: u64, idx: u32) -> Result<&mut Chunk, StoreError> {
-        self.load_slot(nid, idx)?;
+    pub fn chunk_mut(&mut self, object_id: u64, idx: u32) -> Result<&mut Chunk, StoreError> {
+        self.load_slot(object_id, idx)?;
         let cur = self.cur;
-        self.node_mut(nid);
+        self.node_mut(object_id);
         let slot =
-            self.nodes.get_mut(nid).and_then(|n| n.chunks.get_mut(&idx)).expect("slot was just loaded");
+            self.nodes.get_mut(object_id).and_then(|n| n.chunks.get_mut(&idx)).expect("slot was just loaded");
         if slot.generation != cur {
             slot.generation = cur;
             self.dirty_cost += 1024;
@@ -338,43 +338,43 @@ impl State {
         Ok(Rc::make_mut(slot.chunk.get_or_insert_with(Rc::default)))
     }
     /// Loads all chunks of `first..=last` that the index has.
-    pub fn load_chunks(&mut self, nid: u64, first: u32, last: u32) -> Result<(), StoreError> {
-        let node = self.node(nid);
+    pub fn load_chunks(&mut self, object_id: u64, first: u32, last: u32) -> Result<(), StoreError> {
+        let node = self.node(object_id);
         if !node.in_tree || node.chunks.range(first..=last).count() as u64 > u64::from(last - first) {
             return Ok(());
         }
         if first == last {
-            return self.load_slot(nid, first);
+            return self.load_slot(object_id, first);
         }
-        let (from, end) = (keys::chunk(nid, first), keys::behind(&keys::chunk(nid, last)));
+        let (from, end) = (keys::chunk(object_id, first), keys::behind(&keys::chunk(object_id, last)));
         for (key, value) in self.index_scan(&from, &end, usize::MAX)? {
-            let idx = keys::parse_nid(keys::CHUNK, &key).and_then(|(_, rest)| rest.try_into().ok());
+            let idx = keys::parse_object_id(keys::CHUNK, &key).and_then(|(_, rest)| rest.try_into().ok());
             let Some(idx) = idx.map(u32::from_be_bytes) else {
                 return Err(self.fail("index: extent chunk key"));
             };
-            if !self.node(nid).chunks.contains_key(&idx) {
-                self.add_slot(nid, idx, Some(value))?;
+            if !self.node(object_id).chunks.contains_key(&idx) {
+                self.add_slot(object_id, idx, Some(value))?;
             }
         }
         Ok(())
     }
 
     /// Reads one unit, checked. While a transaction is applied, the journal gets or gives its bytes.
-    pub fn unit_data(&mut self, nid: u64, unit: u64) -> Result<UnitData, StoreError> {
+    pub fn unit_data(&mut self, object_id: u64, unit: u64) -> Result<UnitData, StoreError> {
         let (idx, i) = split_unit(unit);
-        let Some(chunk) = self.chunk(nid, idx)?.filter(|c| c.is_allocated(i)) else {
+        let Some(chunk) = self.chunk(object_id, idx)?.filter(|c| c.is_allocated(i)) else {
             return Ok(UnitData::Hole);
         };
         let journaled = if let Bases::Replay(bases) = &mut self.bases { bases.next() } else { None };
-        let bytes = match (journaled, chunk.mem(i), chunk.place(i)) {
+        let bytes = match (journaled, chunk.mem(i), chunk.location(i)) {
             (Some(base), ..) => base.map(|b| {
                 let mut whole = b.to_vec();
                 whole.resize(UNIT_BYTES as usize, 0);
                 whole.into()
             }),
             (None, Some(bytes), _) => Some(bytes.clone()),
-            (None, None, Place::Disk(at, crc)) => self.read_unit(at, crc)?,
-            (None, None, Place::Bad | Place::Hole) => None,
+            (None, None, UnitLocation::Disk(at, crc)) => self.read_unit(at, crc)?,
+            (None, None, UnitLocation::Bad | UnitLocation::Hole) => None,
         };
         if let Bases::Record(bases) = &mut self.bases {
             bases.push(bytes.clone());
@@ -401,16 +401,16 @@ impl State {
     /// overwritten stays in one piece.
     pub fn set_unit(
         &mut self,
-        nid: u64,
+        object_id: u64,
         unit: u64,
-        place: Place,
+        location: UnitLocation,
         mem: Option<Bytes>,
     ) -> Result<(), StoreError> {
         let (idx, i) = split_unit(unit);
-        let (now, new_mem) = (mem.is_some() || place != Place::Hole, mem.is_some());
-        let chunk = self.chunk_mut(nid, idx)?;
+        let (now, new_mem) = (mem.is_some() || location != UnitLocation::Hole, mem.is_some());
+        let chunk = self.chunk_mut(object_id, idx)?;
         let old_mem = chunk.set_mem(i, mem).is_some();
-        let old = chunk.place(i);
+        let old = chunk.location(i);
         let in_place = match old.unit() {
             Some(at) if new_mem && self.space.is_stored() => {
                 let is_own = old_mem || self.sharers(at)? == 0 || planted!(self.config, OverwriteSharedUnit);
@@ -420,15 +420,15 @@ impl State {
         };
         self.has_kept_homes |= in_place;
         let mut shared = false;
-        if !in_place && old != place {
-            self.chunk_mut(nid, idx)?.set_place(i, place);
+        if !in_place && old != location {
+            self.chunk_mut(object_id, idx)?.set_location(i, location);
         }
         if let Some(at) = old.unit().filter(|_| !in_place) {
             shared = self.unshare(at)?;
         }
         self.deferred_units = self.deferred_units + u64::from(new_mem) - u64::from(old_mem);
-        let units = i64::from(now) - i64::from(old_mem || old != Place::Hole);
-        self.count(nid, Usage { units, shared: -i64::from(shared), slack: 0 });
+        let units = i64::from(now) - i64::from(old_mem || old != UnitLocation::Hole);
+        self.count(object_id, Usage { units, shared: -i64::from(shared), slack: 0 });
         Ok(())
     }
 

@@ -51,7 +51,7 @@ pub struct Superblock {
     /// That record's sequence number.
     pub journal_seq: u64,
     /// First object number not given out.
-    pub next_nid: u64,
+    pub next_object_id: u64,
     /// Bytes of omap keys and values.
     pub omap_bytes: u64,
     /// Units of the index.
@@ -106,7 +106,7 @@ impl Superblock {
             self.journal_bytes,
             self.journal_pos,
             self.journal_seq,
-            self.next_nid,
+            self.next_object_id,
             self.omap_bytes,
             self.index_units,
         ] {
@@ -176,7 +176,7 @@ impl Superblock {
             journal_bytes: v[2],
             journal_pos: v[3],
             journal_seq: v[4],
-            next_nid: v[5],
+            next_object_id: v[5],
             omap_bytes: v[6],
             index_units: v[7],
             root,
@@ -198,7 +198,7 @@ mod tests {
             journal_bytes: 1 << 20,
             journal_pos: 4096,
             journal_seq: 77,
-            next_nid: 5,
+            next_object_id: 5,
             omap_bytes: 6,
             index_units: 7,
             root: Some(PageRef { crc: 1, runs: vec![(9, 1), (20, 2), (70, 3)], first_runs: 2 }),

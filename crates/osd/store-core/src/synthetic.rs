@@ -2,7 +2,7 @@
 
 use crate::Store;
 use crate::device::UNIT_BYTES;
-use crate::node::Place;
+use crate::node::UnitLocation;
 use objstore::{CollId, StoreError};
 use types::HObject;
 
@@ -17,14 +17,14 @@ pub fn add_scattered(
 ) -> Result<(), StoreError> {
     let s = store.state.get_mut();
     let crc = crc32c::crc32c(&[0; UNIT_BYTES as usize]);
-    let (nid, cur) = (s.lookup_or_create(coll, oid)?, s.cur);
+    let (object_id, cur) = (s.lookup_or_create(coll, oid)?, s.cur);
     for i in 0..units {
         let unit = first + 2 * i;
         if !s.space.claim(&mut s.io, (unit, 1)) {
             return Err(StoreError::Full);
         }
-        s.set_unit(nid, i, Place::Disk(unit, crc), None)?;
+        s.set_unit(object_id, i, UnitLocation::Disk(unit, crc), None)?;
     }
-    s.node_mut(nid).rec_mut(cur).size = units * UNIT_BYTES;
+    s.node_mut(object_id).rec_mut(cur).size = units * UNIT_BYTES;
     Ok(())
 }

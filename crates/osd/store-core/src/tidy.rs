@@ -29,8 +29,8 @@ fn detour(mut units: Vec<u64>) -> u64 {
 
 impl State {
     /// These bytes of an object were read or written.
-    pub fn note_use(&mut self, nid: u64, bytes: Range<u64>, may_be_scattered: bool) {
-        let Some(node) = self.config.is_rotational.then(|| &self.nodes[nid]) else { return };
+    pub fn note_use(&mut self, object_id: u64, bytes: Range<u64>, may_be_scattered: bool) {
+        let Some(node) = self.config.is_rotational.then(|| &self.nodes[object_id]) else { return };
         // The OSD stores its maps all the time.
         if node.coll == CollId::Meta || bytes.is_empty() {
             return;
@@ -38,7 +38,7 @@ impl State {
         self.tidy.calm_seconds = 0;
         if may_be_scattered {
             for stretch in bytes.start / STRETCH_BYTES..=(bytes.end - 1) / STRETCH_BYTES {
-                self.tidy.note((nid, stretch as u32), node.coll, &node.oid);
+                self.tidy.note((object_id, stretch as u32), node.coll, &node.oid);
             }
         }
     }
@@ -83,15 +83,15 @@ impl State {
 
     /// True when the stretch was scattered. Units that a clone shares stay where they are.
     fn tidy_stretch(&mut self, coll: CollId, oid: &HObject, stretch: u32) -> Result<bool, StoreError> {
-        let Some(nid) = self.lookup(coll, oid)? else { return Ok(false) };
+        let Some(object_id) = self.lookup(coll, oid)? else { return Ok(false) };
         let chunks = stretch * STRETCH_CHUNKS..=stretch * STRETCH_CHUNKS + (STRETCH_CHUNKS - 1);
-        self.load_chunks(nid, *chunks.start(), *chunks.end())?;
-        let slots = self.nodes[nid].chunks.range(chunks);
+        self.load_chunks(object_id, *chunks.start(), *chunks.end())?;
+        let slots = self.nodes[object_id].chunks.range(chunks);
         let chunks: Vec<_> = slots.filter_map(|(idx, slot)| Some((*idx, slot.chunk.clone()?))).collect();
         let (mut own, mut has_homeless) = (Vec::new(), false);
         for (idx, chunk) in chunks {
             for i in 0..CHUNK_UNITS {
-                match chunk.place(i).unit() {
+                match chunk.location(i).unit() {
                     Some(home) if self.sharers(home)? == 0 => own.push((idx, i, home)),
                     Some(_) => {}
                     None => has_homeless |= chunk.mem(i).is_some(),
@@ -103,11 +103,11 @@ impl State {
             return Ok(false);
         }
         let (start, mut bytes) = (u64::from(stretch) * STRETCH_BYTES, Vec::new());
-        self.read_into(nid, start, STRETCH_BYTES, &mut bytes, 0)?;
+        self.read_into(object_id, start, STRETCH_BYTES, &mut bytes, 0)?;
         bytes.resize(bytes.len().next_multiple_of(UNIT_BYTES as usize), 0);
         for (idx, i, _) in own {
             let at = ((idx % STRETCH_CHUNKS) as usize * CHUNK_UNITS + i) * UNIT_BYTES as usize;
-            self.leave_home(nid, idx, i, &bytes[at..][..UNIT_BYTES as usize])?;
+            self.leave_home(object_id, idx, i, &bytes[at..][..UNIT_BYTES as usize])?;
         }
         Ok(true)
     }

@@ -264,8 +264,8 @@ impl Scan<'_> {
             Page::Leaf(entries) => {
                 let Some(out) = &mut self.out else { return Ok(()) };
                 let inside = entries[entries.partition_point(|e| &e.0[..] < from)..].iter();
-                let room = self.max - out.len();
-                out.extend(inside.take_while(|e| &e.0[..] < end).take(room).cloned());
+                let remaining = self.max - out.len();
+                out.extend(inside.take_while(|e| &e.0[..] < end).take(remaining).cloned());
             }
             Page::Inner(level, entries) => {
                 descend(&mut above, *level, at.id())?;

@@ -7,7 +7,7 @@
 
 use crate::device::{DB_BASE, UNIT_BYTES, UnitWrite};
 use crate::keys;
-use crate::page::{PAGE_ROOM, Page, PageCopy, PageRef, child_index, inner_entry_len, leaf_entry_len};
+use crate::page::{PAGE_CAPACITY, Page, PageCopy, PageRef, child_index, inner_entry_len, leaf_entry_len};
 use crate::reader::Reader;
 use crate::space::{Purpose, Space};
 use crate::tree::{MAX_LEVEL, PageCache, TreeError, descend, load};
@@ -431,7 +431,7 @@ fn is_empty(w: &Work) -> bool {
 }
 /// Under a quarter of a page.
 fn is_small(w: &Work) -> bool {
-    let limit = PAGE_ROOM / 4;
+    let limit = PAGE_CAPACITY / 4;
     let mut sum = 0;
     match w {
         Work::Leaf(e) => e.iter().all(|e| {
@@ -459,11 +459,11 @@ fn join(left: &mut Work, right: Work) {
 /// Cuts entries into pages of about the same size.
 fn split<T>(entries: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let total: usize = entries.iter().map(&len).sum();
-    let target = total.div_ceil(total.div_ceil(PAGE_ROOM).max(1));
+    let target = total.div_ceil(total.div_ceil(PAGE_CAPACITY).max(1));
     let (mut parts, mut part, mut size) = (Vec::new(), Vec::new(), 0);
     for e in entries {
         let n = len(&e);
-        if !part.is_empty() && (size + n > PAGE_ROOM || size + n / 2 > target) {
+        if !part.is_empty() && (size + n > PAGE_CAPACITY || size + n / 2 > target) {
             parts.push(std::mem::take(&mut part));
             size = 0;
         }

@@ -106,7 +106,7 @@ impl Walk {
     }
     fn chunk(&mut self, chunk: &Chunk) -> Result<(), OpenError> {
         self.data_units += chunk.allocated();
-        for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+        for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.location(i).unit()) {
             if unit >= self.used.units() {
                 return Err(OpenError::Inconsistent { what: "extent behind the end", unit });
             }

@@ -8,7 +8,7 @@
 //! - `{"do": "state"}`: counters since the start.
 
 use crate::osd::Osd;
-use crate::place::Placer;
+use crate::placement::Placer;
 use crate::world::World;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
@@ -25,7 +25,7 @@ use types::{AddrVec, Fsid};
 /// Each OSD ticks once a second, a slice of them at a time.
 const SLICES: usize = 50;
 /// How often the world is looked at while something is waited for.
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long a change may take to reach everybody.
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
 /// How long all may take to be up.
@@ -57,11 +57,13 @@ pub async fn serve(conf: String) -> anyhow::Result<()> {
         world: Rc::new(World::new(0, placer)),
         osds: Rc::default(),
     };
-    answer_lines(async |order| crowd.obey(order).await).await
+    answer_lines(async |command| crowd.handle(command).await).await
 }
 
 /// Answers each line of stdin with one on stdout.
-pub async fn answer_lines(mut obey: impl AsyncFnMut(&Value) -> anyhow::Result<Value>) -> anyhow::Result<()> {
+pub async fn answer_lines(
+    mut handle_command: impl AsyncFnMut(&Value) -> anyhow::Result<Value>,
+) -> anyhow::Result<()> {
     let (to, mut lines) = tokio::sync::mpsc::unbounded_channel();
     std::thread::spawn(move || {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
@@ -71,8 +73,8 @@ pub async fn answer_lines(mut obey: impl AsyncFnMut(&Value) -> anyhow::Result<Va
         }
     });
     while let Some(line) = lines.recv().await {
-        let order: Value = serde_json::from_str(&line).with_context(|| format!("not JSON: {line:?}"))?;
-        let answer = obey(&order).await.with_context(|| line.clone())?;
+        let command: Value = serde_json::from_str(&line).with_context(|| format!("not JSON: {line:?}"))?;
+        let answer = handle_command(&command).await.with_context(|| line.clone())?;
         let mut out = std::io::stdout().lock();
         writeln!(out, "{answer}")?;
         out.flush()?;
@@ -81,14 +83,14 @@ pub async fn answer_lines(mut obey: impl AsyncFnMut(&Value) -> anyhow::Result<Va
 }
 
 impl Crowd {
-    async fn obey(&mut self, order: &Value) -> anyhow::Result<Value> {
-        match order["do"].as_str().unwrap_or_default() {
-            "create" => self.create(order["osds"].as_u64().context("osds")? as usize).await,
+    async fn handle(&mut self, command: &Value) -> anyhow::Result<Value> {
+        match command["do"].as_str().unwrap_or_default() {
+            "create" => self.create(command["osds"].as_u64().context("osds")? as usize).await,
             "boot" => self.boot().await,
-            "change" => self.change(&order["command"]).await,
+            "change" => self.change(&command["command"]).await,
             "ask" => {
                 let start = Instant::now();
-                let answer = self.admin.command(order["command"].clone(), Bytes::new()).await?;
+                let answer = self.admin.command(command["command"].clone(), Bytes::new()).await?;
                 Ok(json!({ "code": answer.code, "ms": millis(start.elapsed()) }))
             }
             "state" => Ok(self.state()),
@@ -100,9 +102,9 @@ impl Crowd {
         let start = Instant::now();
         while self.keys.len() < osds {
             let n = (osds - self.keys.len()).min(NEW_AT_ONCE);
-            let asked: Vec<_> =
+            let requests: Vec<_> =
                 (0..n).map(|_| tokio::task::spawn_local(new_osd(self.admin.clone()))).collect();
-            for a in asked {
+            for a in requests {
                 self.keys.push(a.await??);
             }
         }
@@ -137,7 +139,7 @@ impl Crowd {
                         let Some(p) = p else { return };
                         at.placed(p, System::now());
                         let all = osds.borrow().clone();
-                        all.iter().for_each(|o| o.wish());
+                        all.iter().for_each(|o| o.activate_pgs());
                     }
                     () = tokio::time::sleep(Duration::from_millis(50)) => at.tick(),
                 }
@@ -145,7 +147,7 @@ impl Crowd {
         });
         while world.active.get() < self.keys.len() {
             ensure!(start.elapsed() < BOOT_LIMIT, "not all up: {}", self.state());
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(json!({ "ms": millis(start.elapsed()), "epoch": world.epoch() }))
     }
@@ -165,7 +167,7 @@ impl Crowd {
                 break at - start;
             }
             ensure!(start.elapsed() < CHANGE_LIMIT, "e{epoch} has not reached everybody: {}", self.state());
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         };
         let after = self.world.counters.get();
         Ok(json!({

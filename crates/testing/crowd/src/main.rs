@@ -11,7 +11,7 @@ mod build;
 mod cloud;
 mod control;
 mod osd;
-mod place;
+mod placement;
 mod world;
 
 fn run() -> anyhow::Result<()> {

@@ -48,7 +48,7 @@ struct State {
     period: Duration,
     last_stats: Utime,
     last_beacon: Utime,
-    up_thru_asked: (Epoch, Utime),
+    up_thru_requested: (Epoch, Utime),
 }
 
 /// See the module's documentation.
@@ -89,7 +89,7 @@ impl Osd {
                 period: Duration::from_secs(5),
                 last_stats: Utime::ZERO,
                 last_beacon: now,
-                up_thru_asked: (Epoch(0), Utime::ZERO),
+                up_thru_requested: (Epoch(0), Utime::ZERO),
             }),
             up: Cell::new(false),
         });
@@ -146,12 +146,12 @@ impl Osd {
         self.send_mon(&MMonSubscribe { what, ..Default::default() });
         self.send_mon(&MMonGetVersion { handle: 1, what: "osdmap".to_owned() });
         if !active {
-            self.claim_place();
+            self.claim_crush_location();
         }
-        self.wish();
+        self.activate_pgs();
     }
 
-    fn claim_place(&self) {
+    fn claim_crush_location(&self) {
         let id = self.id.0;
         for cmd in [
             serde_json::json!({
@@ -203,7 +203,7 @@ impl Osd {
             None => return,
         }
         self.watch_self();
-        self.wish();
+        self.activate_pgs();
         self.maybe_boot();
     }
 
@@ -245,7 +245,7 @@ impl Osd {
     }
 
     /// PGs that can serve do; what others need is asked for.
-    pub fn wish(&self) {
+    pub fn activate_pgs(&self) {
         let now = System::now();
         if self.state.borrow().phase != Phase::Active {
             return;
@@ -255,9 +255,9 @@ impl Osd {
             self.send_mon(&MOsdPgCreated { pgid, ..Default::default() });
         }
         let Some(want) = up_thru else { return };
-        let (asked, at) = self.state.borrow().up_thru_asked;
-        if want > asked || now.since(at) > BOOT_AGAIN {
-            self.state.borrow_mut().up_thru_asked = (want, now);
+        let (requested, at) = self.state.borrow().up_thru_requested;
+        if want > requested || now.since(at) > BOOT_AGAIN {
+            self.state.borrow_mut().up_thru_requested = (want, now);
             self.send_mon(&MOsdAlive { paxos: self.paxos(), want });
         }
     }
@@ -287,7 +287,7 @@ impl Osd {
                         self.send_mon(&MOsdPgCreated { pgid: pg.pg, ..Default::default() });
                     }
                 }
-                self.wish();
+                self.activate_pgs();
             }
             _ => {}
         }
@@ -349,7 +349,7 @@ impl Osd {
                 self.maybe_boot();
             }
             Phase::Active => {
-                self.wish();
+                self.activate_pgs();
                 if now.since(self.state.borrow().last_beacon) >= BEACON {
                     self.beacon(now);
                 }

@@ -5,7 +5,7 @@
 //! of its place, active and clean once its primary's `up_thru` shows that interval. No data moves, so nothing
 //! is ever degraded for long.
 
-use crate::place::{self, Placed, Placer};
+use crate::placement::{self, Placed, Placer};
 use messages::MOsdMap;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -157,7 +157,7 @@ impl World {
                 }
             }
             let map = Rc::new(map);
-            let stale = self.placed.borrow().as_ref().is_none_or(|p| place::may_differ(p, &map));
+            let stale = self.placed.borrow().as_ref().is_none_or(|p| placement::may_differ(p, &map));
             if stale && self.moved.get().is_none() {
                 self.moved.set(Some(Instant::now()));
             }

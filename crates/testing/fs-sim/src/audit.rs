@@ -1,6 +1,6 @@
 //! The checks of a file system at rest: a new client reads the whole tree, and the pools hold nothing else.
 
-use crate::client::{Call, Client, Handle, Place, SnapPath};
+use crate::client::{Call, Client, DirEntry, Handle, SnapPath};
 use crate::model::{Key, Node, Values, is_dir};
 use crate::net::Process;
 use crate::oracle::snapshot_calls;
@@ -12,7 +12,7 @@ use sim::clock::SEC;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Once faults have stopped, everything must end within this: several timeouts of sessions.
-const PATIENCE: u64 = 200 * SEC;
+const SETTLE_TIMEOUT: u64 = 200 * SEC;
 
 /// All registers that a client can read.
 pub type Tree = BTreeMap<Key, u64>;
@@ -20,10 +20,10 @@ pub type Tree = BTreeMap<Key, u64>;
 impl World {
     /// Runs until something is so.
     pub fn expect(&mut self, what: &str, is_done: impl FnMut(&mut World) -> bool) -> Result<(), String> {
-        if self.run_until(PATIENCE, is_done)? {
+        if self.run_until(SETTLE_TIMEOUT, is_done)? {
             return Ok(());
         }
-        let mut report = format!("not within {} s: {what}", PATIENCE / SEC);
+        let mut report = format!("not within {} s: {what}", SETTLE_TIMEOUT / SEC);
         for mount in self.mounts.values().filter(|mount| !mount.is_evicted && !mount.client.is_idle()) {
             report += &format!("\n  {}", mount.client.describe());
         }
@@ -133,21 +133,21 @@ impl World {
                 self.complete(auditor, snapshot_removal(Handle { ino: self.inos[&node], node }, *serial))?;
             }
         }
-        let place = |key: &Key| match *key {
-            Key::Name(node, name) => Some(Place { dir: Handle { ino: self.inos[&node], node }, name }),
+        let entry = |key: &Key| match *key {
+            Key::Name(node, name) => Some(DirEntry { dir: Handle { ino: self.inos[&node], node }, name }),
             _ => None,
         };
-        let mut places: Vec<Place> =
-            used().filter_map(|(key, _)| place(key)).filter(|_| with_names).collect();
-        while let Some(at) = places.iter().position(|place| removal(&self.model, *place).2.is_none()) {
-            self.complete(auditor, removal(&self.model, places.swap_remove(at)))?;
+        let mut entries: Vec<DirEntry> =
+            used().filter_map(|(key, _)| entry(key)).filter(|_| with_names).collect();
+        while let Some(at) = entries.iter().position(|entry| removal(&self.model, *entry).2.is_none()) {
+            self.complete(auditor, removal(&self.model, entries.swap_remove(at)))?;
         }
         Ok(())
     }
 
     /// Waits until the pools hold no more than a tree without snapshots needs.
     pub fn check_pools(&mut self, tree: &Tree, layout: &Layout) -> Result<(), String> {
-        let deadline = self.now + PATIENCE;
+        let deadline = self.now + SETTLE_TIMEOUT;
         loop {
             self.flush_journal();
             self.expect("the journal is flushed", |world| world.commands.is_empty())?;

@@ -4,11 +4,11 @@ use crate::clock;
 use crate::net::{MONITOR, OSD, Process, address};
 use crate::world::{Ev, MdsProcess, World};
 use denc::Features;
-use dice::Dice;
 use mds_core::daemon::{Daemon, Effect, Event, Exit, Identity, Options};
 use messages::{MOsdOp, Message};
 use mon_core::{MonEvent, Peer, Role};
 use rados_core::SessionId;
+use rng::Rng;
 use sim::clock::{MS, SEC, US};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,18 +20,18 @@ use types::{AddrType, AddrVec, EntityName, EntityType};
 const TICK: u64 = 500 * MS;
 
 /// Most limits are so small that a few dozen files reach them.
-pub fn draw_options(dice: &mut Dice) -> Options {
+pub fn draw_options(rng: &mut Rng) -> Options {
     let mut options = Options::default();
     let (rank, store) = (&mut options.rank, Options::default().rank.store);
     rank.reconnect_timeout = Duration::from_secs(10);
-    rank.min_caps_per_client = *dice.pick(&[2, 8, 100]);
-    rank.store.cache_bytes = *dice.pick(&[1, 8 << 10, 24 << 10, store.cache_bytes]);
-    rank.store.events_per_segment = *dice.pick(&[2, 5, 20, store.events_per_segment]);
-    rank.store.max_segments = *dice.pick(&[2, 4, 16]);
-    rank.store.split_size = *dice.pick(&[2, 4, store.split_size]);
-    rank.store.preallocated_inos = *dice.pick(&[2, 8, store.preallocated_inos]);
-    rank.store.purge_ops = *dice.pick(&[1, store.purge_ops]);
-    rank.store.keys_per_read = *dice.pick(&[2, store.keys_per_read]);
+    rank.min_caps_per_client = *rng.pick(&[2, 8, 100]);
+    rank.store.cache_bytes = *rng.pick(&[1, 8 << 10, 24 << 10, store.cache_bytes]);
+    rank.store.events_per_segment = *rng.pick(&[2, 5, 20, store.events_per_segment]);
+    rank.store.max_segments = *rng.pick(&[2, 4, 16]);
+    rank.store.split_size = *rng.pick(&[2, 4, store.split_size]);
+    rank.store.preallocated_inos = *rng.pick(&[2, 8, store.preallocated_inos]);
+    rank.store.purge_ops = *rng.pick(&[1, store.purge_ops]);
+    rank.store.keys_per_read = *rng.pick(&[2, store.keys_per_read]);
     options
 }
 
@@ -40,7 +40,7 @@ impl World {
         let gid = self.new_process();
         let addrs = AddrVec(vec![address(AddrType::Msgr2, gid)]);
         let identity = Identity { name: name.into(), addrs, metadata: BTreeMap::new() };
-        let core = Daemon::new(identity, self.daemon_options.clone(), Dice::new(self.dice.roll()));
+        let core = Daemon::new(identity, self.daemon_options.clone(), Rng::new(self.rng.next_u64()));
         let connections = BTreeMap::new();
         let process =
             MdsProcess { name, core, mon_session: 0, osd_session: None, connections, is_flush_due: false };
@@ -77,7 +77,7 @@ impl World {
         if !is_power_cut {
             self.send(gid, MONITOR, Ev::Monitor(MonEvent::Closed(process.mon_session)));
         }
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             self.lost_sessions.extend(process.osd_session.map(|session| (gid, session)));
         }
         self.after(restart_after, Ev::StartDaemon(process.name));
@@ -97,7 +97,7 @@ impl World {
         let (id, Some(gid)) = (self.number(), self.rank_holder()) else { return };
         self.note(|| format!("operator: {json}"));
         self.commands.insert(id);
-        let command = command::Ask::parse(&[json]).expect("a command in JSON");
+        let command = command::CommandRequest::parse(&[json]).expect("a command in JSON");
         self.tell_daemon(gid, Event::Command(id, Box::new(command)));
     }
 
@@ -116,7 +116,7 @@ impl World {
         }
         if !is_flush && !was_flush_due {
             // What arrives meanwhile is in the same batch.
-            let wait = self.dice.below(300 * US);
+            let wait = self.rng.below(300 * US);
             self.after(wait, Ev::Daemon(gid, Event::Flush));
         }
         for effect in effects {
@@ -140,8 +140,8 @@ impl World {
             Effect::CloseOsd(session) => drop(self.lost_sessions.insert((gid, session))),
             Effect::Osd(session, message) => {
                 let request: MOsdOp = message.decode().expect("an MDS sends only operations to OSDs");
-                let arrival = self.net.arrival(self.now, gid, OSD, &mut self.dice);
-                let turn = self.osd.turn(arrival, &request, &mut self.dice);
+                let arrival = self.net.arrival(self.now, gid, OSD, &mut self.rng);
+                let turn = self.osd.turn(arrival, &request, &mut self.rng);
                 self.agenda.add(turn, Ev::Osd(gid, session, message.header.tid, Box::new(request)));
             }
             Effect::Named(_) => {}
@@ -165,7 +165,7 @@ impl World {
             Effect::Log(level, text) => self.note(|| format!("mds {gid}: {level} {text}")),
             Effect::Exit(Exit::Respawn(why)) => {
                 self.note(|| format!("mds {gid} respawns: {why}"));
-                let wait = self.dice.below(SEC);
+                let wait = self.rng.below(SEC);
                 self.end_daemon(gid, false, wait);
             }
             Effect::Exit(exit) => self.fail(format!("mds {gid} ends: {exit:?}")),

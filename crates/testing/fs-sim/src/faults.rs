@@ -30,27 +30,27 @@ impl World {
             return;
         }
         let weighted: Vec<_> = FAULTS.iter().flat_map(|fault| std::iter::repeat_n(fault, fault.1)).collect();
-        let (name, _, action) = *self.dice.pick(&weighted);
+        let (name, _, action) = *self.rng.pick(&weighted);
         self.note(|| format!("FAULT {name}"));
         if action(self).is_some() {
             self.count(name);
         }
         // Another one, perhaps during the recovery from this one.
-        if self.dice.one_in(3) {
-            let longest = *self.dice.pick(&[50 * MS, 2 * SEC, 5 * SEC]);
-            let wait = self.dice.below(longest);
+        if self.rng.one_in(3) {
+            let longest = *self.rng.pick(&[50 * MS, 2 * SEC, 5 * SEC]);
+            let wait = self.rng.below(longest);
             self.after(wait, Ev::Fault);
         }
     }
 
     /// Mostly short; sometimes longer than the timeouts of beacons and sessions.
     fn duration(&mut self) -> u64 {
-        let longest = *self.dice.pick(&[100 * MS, 3 * SEC, 3 * SEC, 45 * SEC]);
-        self.dice.below(longest)
+        let longest = *self.rng.pick(&[100 * MS, 3 * SEC, 3 * SEC, 45 * SEC]);
+        self.rng.below(longest)
     }
 
     fn kill(&mut self, daemon: Process) {
-        let (is_power_cut, restart_after) = (self.dice.one_in(4), self.dice.below(3 * SEC));
+        let (is_power_cut, restart_after) = (self.rng.one_in(4), self.rng.below(3 * SEC));
         self.end_daemon(daemon, is_power_cut, restart_after);
     }
 
@@ -59,14 +59,14 @@ impl World {
     }
 
     fn kill_any_daemon(&mut self) -> Option<()> {
-        let daemon = *self.daemons.keys().nth(self.dice.index(self.daemons.len()))?;
+        let daemon = *self.daemons.keys().nth(self.rng.index(self.daemons.len()))?;
         self.kill(daemon);
         Some(())
     }
 
     /// The old daemon may not hear of it for a while, and goes on serving.
     fn fail_rank_holder(&mut self) -> Option<()> {
-        let (daemon, until) = (self.rank_holder()?, self.now + self.dice.below(5 * SEC));
+        let (daemon, until) = (self.rank_holder()?, self.now + self.rng.below(5 * SEC));
         self.net.partitions.push(Partition { process: daemon, from: Some(MONITOR), until });
         self.fail_daemon(daemon);
         Some(())
@@ -74,7 +74,7 @@ impl World {
 
     fn cut_off_daemon(&mut self) -> Option<()> {
         let (daemon, duration) = (self.rank_holder()?, self.duration());
-        let from = *self.dice.pick(&[None, Some(MONITOR), Some(OSD)]);
+        let from = *self.rng.pick(&[None, Some(MONITOR), Some(OSD)]);
         self.net.partitions.push(Partition { process: daemon, from, until: self.now + duration });
         // It cannot tell whether it is its clients that are silent.
         self.mounts
@@ -84,7 +84,7 @@ impl World {
     }
 
     fn stall_osd(&mut self) -> Option<()> {
-        self.osd.stalled_until = self.now + self.dice.below(3 * SEC);
+        self.osd.stalled_until = self.now + self.rng.below(3 * SEC);
         Some(())
     }
 
@@ -98,7 +98,7 @@ impl World {
 
     /// A client that the MDS may evict from now on.
     fn victim(&mut self) -> Option<Process> {
-        let at = self.dice.index(self.mounts.len());
+        let at = self.rng.index(self.mounts.len());
         let (id, mount) =
             self.mounts.iter_mut().nth(at).filter(|(_, mount)| !mount.client.is_unmounting())?;
         mount.may_be_evicted = true;
@@ -115,7 +115,7 @@ impl World {
     fn kill_any_client(&mut self) -> Option<()> {
         let client = self.victim()?;
         self.kill_client(client);
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             self.kill_rank_holder();
         }
         Some(())
@@ -126,7 +126,7 @@ impl World {
     }
 
     fn remount(&mut self) -> Option<()> {
-        let at = self.dice.index(self.mounts.len());
+        let at = self.rng.index(self.mounts.len());
         let (id, mount) = self.mounts.iter().nth(at)?;
         let is_busy = self.pending.values().any(|pending| pending.client == *id) || mount.locked.is_some();
         if is_busy || mount.is_evicted || mount.client.is_unmounting() || mount.connection.is_none() {

@@ -68,9 +68,9 @@ impl World {
         let id = self.new_process();
         let mut client = Client::default();
         client.id = id;
-        client.is_like_linux = self.dice.one_in(2);
-        client.cap_delay = *self.dice.pick(&[0, SEC, 5 * SEC]);
-        client.page_size = *self.dice.pick(&[0, 0, 1, 3]);
+        client.is_like_linux = self.rng.one_in(2);
+        client.cap_delay = *self.rng.pick(&[0, SEC, 5 * SEC]);
+        client.page_size = *self.rng.pick(&[0, 0, 1, 3]);
         let mount = Mount {
             client,
             connection: None,
@@ -124,7 +124,7 @@ impl World {
                     }
                 }
                 Output::WriteBack(ino) => {
-                    let wait = self.dice.below(30 * MS);
+                    let wait = self.rng.below(30 * MS);
                     self.after(wait, Ev::WrittenBack(id, ino));
                 }
                 Output::Ended
@@ -147,7 +147,7 @@ impl World {
         let new = mds.map(|addrs| (Process::from(addrs.0[0].nonce), self.number()));
         let Some(mount) = self.mounts.get_mut(&id) else { return };
         if let Some((mds, connection)) = std::mem::replace(&mut mount.connection, new)
-            && self.dice.one_in(2)
+            && self.rng.one_in(2)
         {
             self.send(id, mds, Ev::Daemon(mds, Event::ClientClosed(connection)));
         }

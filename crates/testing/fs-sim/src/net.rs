@@ -1,7 +1,7 @@
 //! [`Net`]: when a message arrives. Each pair of processes keeps its order, and a partition holds messages
 //! back until it heals, as TCP does.
 
-use dice::Dice;
+use rng::Rng;
 use sim::clock::{MS, US};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -33,18 +33,18 @@ pub struct Net {
 }
 
 impl Net {
-    pub fn new(dice: &mut Dice) -> Net {
-        let longest_delay = *dice.pick(&[200 * US, 2 * MS, 10 * MS]);
+    pub fn new(rng: &mut Rng) -> Net {
+        let longest_delay = *rng.pick(&[200 * US, 2 * MS, 10 * MS]);
         Net { partitions: Vec::new(), longest_delay, last_arrival: BTreeMap::new() }
     }
 
-    pub fn arrival(&mut self, now: u64, from: Process, to: Process, dice: &mut Dice) -> u64 {
+    pub fn arrival(&mut self, now: u64, from: Process, to: Process, rng: &mut Rng) -> u64 {
         let cuts = |p: &Partition, a, b| p.process == a && p.from.is_none_or(|other| other == b);
         let between = self.partitions.iter().filter(|p| cuts(p, from, to) || cuts(p, to, from));
         let open_at = between.fold(now, |at, partition| at.max(partition.until));
-        let longest = if dice.one_in(50) { 50 * MS } else { self.longest_delay };
+        let longest = if rng.one_in(50) { 50 * MS } else { self.longest_delay };
         let last = self.last_arrival.entry((from, to)).or_default();
-        *last = (open_at + dice.range(20 * US, longest)).max(*last);
+        *last = (open_at + rng.range(20 * US, longest)).max(*last);
         *last
     }
 

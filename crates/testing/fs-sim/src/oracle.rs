@@ -171,7 +171,7 @@ impl World {
                 next_calls.extend(snapshot_calls(path, *name, *value as Node));
             }
         }
-        let next_call = next_calls.get(self.dice.index(next_calls.len())).cloned();
+        let next_call = next_calls.get(self.rng.index(next_calls.len())).cloned();
         self.mounts.entry(client).and_modify(|mount| mount.next_call = next_call);
         Ok(())
     }

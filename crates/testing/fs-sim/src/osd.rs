@@ -2,11 +2,11 @@
 
 use crate::net::Process;
 use bytes::Bytes;
-use dice::Dice;
 use fs_types::Ino;
 use messages::{MOsdOp, MOsdOpReply, OpCode, OsdOp};
 use osd_ops::OpOutcome;
 use osd_ops::testing::Harness;
+use rng::Rng;
 use sim::clock::{MS, US};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Epoch, Errno, HObject, PoolId, SnapContext, SnapId};
@@ -36,10 +36,10 @@ pub struct Osd {
 
 impl Osd {
     /// When a request that arrives now takes effect. Only those of one object keep their order.
-    pub fn turn(&mut self, now: u64, request: &MOsdOp, dice: &mut Dice) -> u64 {
-        let longest = if dice.one_in(20) { 200 * MS } else { 3 * MS };
+    pub fn turn(&mut self, now: u64, request: &MOsdOp, rng: &mut Rng) -> u64 {
+        let longest = if rng.one_in(20) { 200 * MS } else { 3 * MS };
         let busy_until = self.busy_until.entry(request.oid.clone()).or_default();
-        *busy_until = (now.max(self.stalled_until) + dice.range(100 * US, longest)).max(*busy_until);
+        *busy_until = (now.max(self.stalled_until) + rng.range(100 * US, longest)).max(*busy_until);
         *busy_until
     }
 

@@ -7,8 +7,8 @@ use crate::osd::{DATA_POOL, Osd};
 use crate::workload::ROOT_HANDLE;
 use crate::world::{Ev, Options, World};
 use crate::{daemons, monitor};
-use dice::Dice;
 use fs_types::Layout;
+use rng::Rng;
 use sim::clock::SEC;
 use sim::trace::Trace;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,12 +49,12 @@ pub fn run(seed: u64, options: &Options) -> Report {
 
 impl World {
     fn new(seed: u64, options: Options) -> World {
-        let mut dice = Dice::stream(seed, 1);
-        let (monitor, map_session) = monitor::start(dice.one_in(2));
+        let mut rng = Rng::stream(seed, 1);
+        let (monitor, map_session) = monitor::start(rng.one_in(2));
         World {
             now: 0,
             agenda: Default::default(),
-            net: Net::new(&mut dice),
+            net: Net::new(&mut rng),
             trace: Trace::new(options.trace, false),
             counts: BTreeMap::new(),
             violation: None,
@@ -65,7 +65,7 @@ impl World {
             osd: Osd::default(),
             processes: 100..100,
             last_number: 0,
-            daemon_options: daemons::draw_options(&mut dice),
+            daemon_options: daemons::draw_options(&mut rng),
             daemons: BTreeMap::new(),
             lost_sessions: BTreeSet::new(),
             commands: BTreeSet::new(),
@@ -73,7 +73,7 @@ impl World {
             dead_clients: Vec::new(),
             model: Model::default(),
             calls_left: 0,
-            names: *dice.pick(&[3, 5, NAMES]),
+            names: *rng.pick(&[3, 5, NAMES]),
             hot_nodes: [ROOT; 3],
             pending: BTreeMap::new(),
             changes: BTreeMap::new(),
@@ -82,7 +82,7 @@ impl World {
             snap_ids: BTreeSet::new(),
             last_read: Vec::new(),
             options,
-            dice,
+            rng,
         }
     }
 
@@ -93,10 +93,10 @@ impl World {
         self.note(|| format!("{limits:?}"));
         self.model.set(vec![(Key::Mode(ROOT), FIRST_MODE.into()), (Key::Links(ROOT), 1)]);
         self.after(SEC, Ev::MonitorTick);
-        for name in &monitor::DAEMONS[..self.dice.range(1, 4) as usize] {
+        for name in &monitor::DAEMONS[..self.rng.range(1, 4) as usize] {
             self.start_daemon(name);
         }
-        let (stripe_unit, stripe_count) = (Layout::MIN_STRIPE_UNIT, *self.dice.pick(&[1, 1, 2]));
+        let (stripe_unit, stripe_count) = (Layout::MIN_STRIPE_UNIT, *self.rng.pick(&[1, 1, 2]));
         let object_size = stripe_unit * stripe_count;
         let layout = Layout { stripe_unit, stripe_count, object_size, ..Layout::in_pool(DATA_POOL) };
         let operator = self.mount_for_audit()?;
@@ -107,7 +107,7 @@ impl World {
 
     fn run(&mut self) -> Result<(), String> {
         let layout = self.set_up()?;
-        for _ in 0..self.dice.range(2, 5) {
+        for _ in 0..self.rng.range(2, 5) {
             self.mount_for_load();
         }
         for round in 1..=ROUNDS {
@@ -117,7 +117,7 @@ impl World {
             let auditor = self.mount_for_audit()?;
             let tree = self.audit(auditor)?;
             if round == ROUNDS {
-                let with_names = self.dice.one_in(3);
+                let with_names = self.rng.one_in(3);
                 self.clear(auditor, &tree, with_names)?;
             }
             self.unmount(auditor)?;

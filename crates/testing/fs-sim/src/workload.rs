@@ -1,7 +1,7 @@
 //! What the clients do: random calls on the few inodes that they have cached, with the result that the model
 //! expects of each.
 
-use crate::client::{Call, Client, Handle, Place, SnapPath};
+use crate::client::{Call, Client, DirEntry, Handle, SnapPath};
 use crate::model::{FIRST_MODE, Key, Model, NAMES, Node, ROOT, SNAPSHOTS, Values, is_dir, snapshot_slot};
 use crate::net::Process;
 use crate::world::{Ev, World};
@@ -46,12 +46,12 @@ fn plan(model: &Model, call: Call, mut writes: Values, error: Option<Errno>) -> 
     (call, writes, error)
 }
 
-pub fn removal(model: &Model, place: Place) -> Plan {
-    let (node, mut writes) = (model.value(place.key()) as Node, vec![(place.key(), 0)]);
+pub fn removal(model: &Model, entry: DirEntry) -> Plan {
+    let (node, mut writes) = (model.value(entry.key()) as Node, vec![(entry.key(), 0)]);
     let error = if node == 0 { Some(Errno::ENOENT) } else { drop_link(model, node, &mut writes) };
     plan(
         model,
-        if node != 0 && is_dir(node) { Call::Rmdir(place) } else { Call::Unlink(place) },
+        if node != 0 && is_dir(node) { Call::Rmdir(entry) } else { Call::Unlink(entry) },
         writes,
         error,
     )
@@ -62,7 +62,7 @@ pub fn snapshot_removal(dir: Handle, serial: u64) -> Plan {
 }
 
 /// None for those that a kernel refuses by itself.
-fn rename(model: &Model, from: Place, to: Place) -> Option<Plan> {
+fn rename(model: &Model, from: DirEntry, to: DirEntry) -> Option<Plan> {
     let (node, victim) = (model.value(from.key()) as Node, model.value(to.key()) as Node);
     let is_loop = node != 0 && is_dir(node) && directories(model, node).contains(&to.dir.node);
     if node == 0 || node == victim || (victim != 0 && (is_dir(victim) != is_dir(node) || is_loop)) {
@@ -82,9 +82,9 @@ impl World {
             return;
         };
         // Bursts with pauses, in which timers run.
-        let pause = if self.calls_left == 0 || self.dice.one_in(12) { SEC } else { 4 * MS };
-        let unlock = mount.locked.take_if(|_| self.calls_left == 0 || self.dice.one_in(8));
-        let wait = self.dice.below(pause);
+        let pause = if self.calls_left == 0 || self.rng.one_in(12) { SEC } else { 4 * MS };
+        let unlock = mount.locked.take_if(|_| self.calls_left == 0 || self.rng.one_in(8));
+        let wait = self.rng.below(pause);
         self.after(wait, Ev::NextCall(id));
         if let Some(file) = unlock {
             self.begin_call(id, Call::Unlock(file), Vec::new(), None);
@@ -103,13 +103,13 @@ impl World {
             return;
         }
         if let Some(node) = writes.last().and_then(|(key, _)| key.node()) {
-            self.hot_nodes[self.dice.index(3)] = node;
+            self.hot_nodes[self.rng.index(3)] = node;
         }
         self.calls_left -= 1;
         self.begin_call(id, call, writes, error);
-        if !self.options.healthy && self.dice.one_in(40) {
+        if !self.options.healthy && self.rng.one_in(40) {
             // While the call is under way.
-            let wait = self.dice.below(10 * MS);
+            let wait = self.rng.below(10 * MS);
             self.after(wait, Ev::Fault);
         }
     }
@@ -119,9 +119,9 @@ impl World {
         let all = self.mounts[&id].client.handles();
         let fit = all.filter(|(handle, is_writable)| is_fit(&self.model, handle.node, *is_writable));
         let fit: Vec<Handle> = fit.map(|(handle, _)| handle).collect();
-        let wanted = *self.dice.pick(&self.hot_nodes);
-        let hot = fit.iter().find(|handle| handle.node == wanted && self.dice.percent(60));
-        hot.or(fit.get(self.dice.index(fit.len()))).copied()
+        let wanted = *self.rng.pick(&self.hot_nodes);
+        let hot = fit.iter().find(|handle| handle.node == wanted && self.rng.percent(60));
+        hot.or(fit.get(self.rng.index(fit.len()))).copied()
     }
 
     fn pick_file(&mut self, id: Process) -> Option<Handle> {
@@ -129,10 +129,10 @@ impl World {
     }
 
     /// A name in a directory that surely exists.
-    fn pick_place(&mut self, id: Process) -> Option<Place> {
+    fn pick_entry(&mut self, id: Process) -> Option<DirEntry> {
         let dir = self
             .pick(id, |model, node, _| is_dir(node) && model.allowed(Key::Links(node), model.now()) == [1])?;
-        Some(Place { dir, name: self.dice.below(self.names.into()) as u8 })
+        Some(DirEntry { dir, name: self.rng.below(self.names.into()) as u8 })
     }
 
     fn draw(&mut self, id: Process) -> Option<Plan> {
@@ -140,12 +140,12 @@ impl World {
             let is_mounting = self.pending.values().any(|pending| pending.client == id);
             return (!is_mounting).then_some((Call::Stat(ROOT_HANDLE, Caps::ANY_SHARED), Vec::new(), None));
         }
-        match self.dice.below(100) {
+        match self.rng.below(100) {
             0..38 => Some((self.draw_read(id)?, Vec::new(), None)),
             38..66 => self.draw_change_of_names(id),
             66..90 => self.draw_change_of_attributes(id),
             _ => {
-                let (ino, choice) = (self.pick(id, |_, _, _| true)?.ino, self.dice.below(5));
+                let (ino, choice) = (self.pick(id, |_, _, _| true)?.ino, self.rng.below(5));
                 self.with_client(id, |client| match choice {
                     0 => client.sync(),
                     1 => client.forget(ino),
@@ -160,21 +160,21 @@ impl World {
         if let Some(call) = self.mounts.get_mut(&id)?.next_call.take() {
             return Some(call);
         }
-        Some(match self.dice.below(20) {
-            0..4 => Call::Lookup(self.pick_place(id)?),
+        Some(match self.rng.below(20) {
+            0..4 => Call::Lookup(self.pick_entry(id)?),
             4..7 => Call::Readdir(self.pick(id, |_, node, _| is_dir(node))?),
             7..11 => {
                 let masks = [Caps::ANY_SHARED, Caps::AUTH_SHARED, Caps::XATTR_SHARED, Caps::FILE_SHARED];
-                Call::Stat(self.pick(id, |_, _, _| true)?, *self.dice.pick(&masks))
+                Call::Stat(self.pick(id, |_, _, _| true)?, *self.rng.pick(&masks))
             }
             11..13 => {
-                let node = *self.dice.pick(&self.hot_nodes);
+                let node = *self.rng.pick(&self.hot_nodes);
                 let is_settled = self.model.is_free(id, &[(Key::Links(node), 0)]);
                 Call::Find(Handle { ino: *self.inos.get(&node).filter(|_| is_settled)?, node })
             }
             13..17 => {
                 let flags =
-                    *self.dice.pick(&[OpenFlags::NONE, OpenFlags::RDWR, OpenFlags::RDWR, OpenFlags::WRONLY]);
+                    *self.rng.pick(&[OpenFlags::NONE, OpenFlags::RDWR, OpenFlags::RDWR, OpenFlags::WRONLY]);
                 Call::Open(self.pick_file(id)?, flags)
             }
             17 => {
@@ -185,8 +185,8 @@ impl World {
                 Call::Lock(self.pick(id, |_, _, is_writable| is_writable && may_lock)?)
             }
             _ => {
-                let dir = self.pick_place(id)?.dir;
-                let key = Key::Snapshot(dir.node, self.dice.below(SNAPSHOTS.into()) as u8);
+                let dir = self.pick_entry(id)?.dir;
+                let key = Key::Snapshot(dir.node, self.rng.below(SNAPSHOTS.into()) as u8);
                 match self.model.allowed(key, self.model.now())[..] {
                     [serial] if serial != 0 => {
                         Call::ReaddirSnapshot(SnapPath { dir, serial, names: Vec::new() })
@@ -198,15 +198,15 @@ impl World {
     }
 
     fn draw_change_of_names(&mut self, id: Process) -> Option<Plan> {
-        let place = self.pick_place(id)?;
-        let exists = (self.model.value(place.key()) != 0).then_some(Errno::EEXIST);
-        match self.dice.below(20) {
+        let entry = self.pick_entry(id)?;
+        let exists = (self.model.value(entry.key()) != 0).then_some(Errno::EEXIST);
+        match self.rng.below(20) {
             choice @ 0..7 => {
                 let makes_dir = choice < 2 && directories(&self.model, ROOT).len() < DIRECTORIES_MAX;
                 let node = 2 * self.number() as Node + Node::from(!makes_dir);
-                let call = if makes_dir { Call::Mkdir(place, node) } else { Call::Create(place, node) };
+                let call = if makes_dir { Call::Mkdir(entry, node) } else { Call::Create(entry, node) };
                 let writes = vec![
-                    (place.key(), node.into()),
+                    (entry.key(), node.into()),
                     (Key::Mode(node), FIRST_MODE.into()),
                     (Key::Links(node), 1),
                 ];
@@ -215,29 +215,29 @@ impl World {
             7..10 => {
                 let file = self.pick_file(id)?;
                 let links = self.model.value(Key::Links(file.node));
-                let writes = vec![(place.key(), file.node.into()), (Key::Links(file.node), links + 1)];
-                (links > 0).then(|| plan(&self.model, Call::Link(file, place), writes, exists))
+                let writes = vec![(entry.key(), file.node.into()), (Key::Links(file.node), links + 1)];
+                (links > 0).then(|| plan(&self.model, Call::Link(file, entry), writes, exists))
             }
-            10..13 => Some(removal(&self.model, place)),
+            10..13 => Some(removal(&self.model, entry)),
             13..18 => {
-                let to = self.pick_place(id)?;
-                rename(&self.model, place, to)
+                let to = self.pick_entry(id)?;
+                rename(&self.model, entry, to)
             }
             _ => {
-                let serial = self.number() * u64::from(SNAPSHOTS) + self.dice.below(SNAPSHOTS.into());
-                let key = Key::Snapshot(place.dir.node, snapshot_slot(serial));
+                let serial = self.number() * u64::from(SNAPSHOTS) + self.rng.below(SNAPSHOTS.into());
+                let key = Key::Snapshot(entry.dir.node, snapshot_slot(serial));
                 Some(match self.model.value(key) {
-                    0 => (Call::Mksnap(place.dir, serial), vec![(key, serial)], None),
-                    old => snapshot_removal(place.dir, old),
+                    0 => (Call::Mksnap(entry.dir, serial), vec![(key, serial)], None),
+                    old => snapshot_removal(entry.dir, old),
                 })
             }
         }
     }
 
     fn draw_change_of_attributes(&mut self, id: Process) -> Option<Plan> {
-        let (call, key, value) = match self.dice.below(10) {
+        let (call, key, value) = match self.rng.below(10) {
             0..2 => {
-                let (inode, mode) = (self.pick(id, |_, _, _| true)?, self.dice.range(1, 0o1000));
+                let (inode, mode) = (self.pick(id, |_, _, _| true)?, self.rng.range(1, 0o1000));
                 (Call::Chmod(inode, mode), Key::Mode(inode.node), mode)
             }
             2..4 => {
@@ -246,15 +246,15 @@ impl World {
             }
             4..6 => {
                 let file = self.pick_file(id)?;
-                let size = self.dice.below(self.model.value(Key::Size(file.node)) * 4 / 3 + 10);
+                let size = self.rng.below(self.model.value(Key::Size(file.node)) * 4 / 3 + 10);
                 (Call::Truncate(file, size), Key::Size(file.node), size)
             }
             _ => {
                 let file = self.pick(id, |_, _, is_writable| is_writable)?;
                 let key = Key::Size(file.node);
-                let longest = if self.dice.one_in(8) { LONG_WRITE } else { 100 };
-                let end = self.model.allowed(key, self.model.now()).into_iter().max()?
-                    + self.dice.range(1, longest);
+                let longest = if self.rng.one_in(8) { LONG_WRITE } else { 100 };
+                let end =
+                    self.model.allowed(key, self.model.now()).into_iter().max()? + self.rng.range(1, longest);
                 (Call::Write(file, end), key, end)
             }
         };

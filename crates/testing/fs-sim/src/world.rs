@@ -5,13 +5,13 @@ use crate::client::{Call, CallId, Client, Handle};
 use crate::model::{ChangeId, Model, Node, Stamp, Values};
 use crate::net::{Net, Process};
 use crate::osd::Osd;
-use dice::Dice;
 use fs_types::Ino;
 use mds_core::Planted;
 use mds_core::daemon::{self, Daemon, Event};
 use messages::{MOsdOp, Message};
 use mon_core::MonEvent;
 use rados_core::SessionId;
+use rng::Rng;
 use sim::trace::Trace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -97,7 +97,7 @@ pub struct World {
     pub options: Options,
     /// Nanoseconds since the start.
     pub now: u64,
-    pub dice: Dice,
+    pub rng: Rng,
     pub agenda: Agenda<Ev>,
     pub net: Net,
     pub trace: Trace,
@@ -157,7 +157,7 @@ impl World {
     }
 
     pub fn send(&mut self, from: Process, to: Process, event: Ev) {
-        self.agenda.add(self.net.arrival(self.now, from, to, &mut self.dice), event);
+        self.agenda.add(self.net.arrival(self.now, from, to, &mut self.rng), event);
     }
 
     pub fn note(&mut self, text: impl FnOnce() -> String) {

@@ -82,7 +82,7 @@ pub fn is_linearizable(events: &[Event]) -> bool {
         for (at, event) in open().filter(|(_, event)| event.began < first_end) {
             let (mut done, mut next) = (done.clone(), versions.clone());
             let outcome = apply(&mut next, &event.operation);
-            if event.end.as_ref().is_some_and(|(_, told)| *told != outcome) {
+            if event.end.as_ref().is_some_and(|(_, answered)| *answered != outcome) {
                 continue;
             }
             done[at] = true;

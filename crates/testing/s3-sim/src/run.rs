@@ -50,7 +50,7 @@ fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
     (process, working)
 }
 
-async fn story(auditor: Client) -> Result<(), Error> {
+async fn scenario(auditor: Client) -> Result<(), Error> {
     let Client { world, store, records } = &auditor;
     let add_user = async |update: &mut Update<'_>| {
         update.put(&key::user(USER), &User { id: USER.into(), ..User::default() });
@@ -107,7 +107,7 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
     };
     records.operations_left.set(OPERATIONS);
     let auditor = Client { world: world.clone(), store: world.store(tuning), records: records.clone() };
-    let violation = match catch_unwind(AssertUnwindSafe(|| world.block_on(story(auditor)))) {
+    let violation = match catch_unwind(AssertUnwindSafe(|| world.block_on(scenario(auditor)))) {
         Ok(result) => result.err().map(|e| e.to_string()),
         Err(panic) => Some(panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "a panic".to_owned())),
     };

@@ -4,8 +4,8 @@ use crate::history::{Event, Operation, Outcome, Version as Modelled};
 use crate::world::World;
 use s3_store::records::{Bucket, STANDARD};
 use s3_store::{
-    Attributes, Condition, Content, DAY_MS, Deletion, Error, Object, Owner, Part, Query, Retention, Staged,
-    Store, Version, VersionId,
+    Attributes, Condition, Content, DAY_MS, Deletion, Error, Object, Owner, Part, Query, Retention, Store,
+    UncommittedContent, Version, VersionId,
 };
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,13 +22,13 @@ pub const NAMES: [&str; 14] =
 pub const LOCK_DAYS: u64 = 10;
 
 /// A bucket and a name.
-pub type Place = (&'static str, &'static str);
+pub type ObjectKey = (&'static str, &'static str);
 
 #[derive(Default)]
 pub struct Records {
-    pub histories: RefCell<BTreeMap<Place, Vec<Event>>>,
+    pub histories: RefCell<BTreeMap<ObjectKey, Vec<Event>>>,
     /// Acknowledged versions that have an id, with their tokens, and whether they are locked.
-    pub versions: RefCell<BTreeMap<(Place, VersionId), (u64, bool)>>,
+    pub versions: RefCell<BTreeMap<(ObjectKey, VersionId), (u64, bool)>>,
     /// Those that somebody has tried to remove.
     targeted: RefCell<BTreeSet<u64>>,
     pub counts: RefCell<BTreeMap<&'static str, u64>>,
@@ -44,7 +44,7 @@ impl Records {
 /// An object's bytes follow from a number in its entity tag, behind its token.
 fn bytes(seed: u64, size: u64) -> Vec<u8> {
     let mut bytes = vec![0; size as usize];
-    dice::Dice::new(seed).fill(&mut bytes);
+    rng::Rng::new(seed).fill(&mut bytes);
     bytes
 }
 
@@ -72,25 +72,30 @@ impl Client {
     }
 
     /// Records an operation around its work. Without an outcome it has had no effect.
-    async fn record(&self, place: Place, operation: Operation, work: impl Future<Output = Option<Outcome>>) {
+    async fn record(
+        &self,
+        key: ObjectKey,
+        operation: Operation,
+        work: impl Future<Output = Option<Outcome>>,
+    ) {
         let at = {
             let mut histories = self.records.histories.borrow_mut();
-            let history = histories.entry(place).or_default();
+            let history = histories.entry(key).or_default();
             history.push(Event { operation, began: self.world.tick(), end: None });
             history.len() - 1
         };
         let outcome = work.await;
         let mut histories = self.records.histories.borrow_mut();
-        let event = &mut histories.get_mut(&place).expect("it was begun")[at];
+        let event = &mut histories.get_mut(&key).expect("it was begun")[at];
         match outcome {
             Some(outcome) => event.end = Some((self.world.tick(), outcome)),
             None => event.began = u64::MAX,
         }
     }
 
-    pub fn observe(&self, place: Place, operation: Operation, began: u64, outcome: Outcome) {
+    pub fn observe(&self, key: ObjectKey, operation: Operation, began: u64, outcome: Outcome) {
         let event = Event { operation, began, end: Some((self.world.tick(), outcome)) };
-        self.records.histories.borrow_mut().entry(place).or_default().push(event);
+        self.records.histories.borrow_mut().entry(key).or_default().push(event);
     }
 
     /// Compares an object's bytes. Its data may be gone only if the version is.
@@ -123,14 +128,14 @@ impl Client {
         Ok(())
     }
 
-    async fn get(&self, place: Place, bucket: &Rc<Bucket>) -> Result<Option<Object>, Error> {
+    async fn get(&self, key: ObjectKey, bucket: &Rc<Bucket>) -> Result<Option<Object>, Error> {
         let began = self.world.tick();
-        let object = match self.store.get(bucket, place.1, None).await {
+        let object = match self.store.get(bucket, key.1, None).await {
             Err(Error::NoSuchKey) => None,
             found => Some(found?).filter(|object| !object.version.is_marker),
         };
         self.observe(
-            place,
+            key,
             Operation::Get,
             began,
             Outcome::Current(object.as_ref().map(|object| token(&object.version))),
@@ -144,7 +149,7 @@ impl Client {
         name: &str,
         data: &[u8],
         number: Option<u32>,
-    ) -> Result<Staged, Error> {
+    ) -> Result<UncommittedContent, Error> {
         let expected = (self.world.below(2) == 0).then_some(data.len() as u64);
         let mut writer = self.store.writer(bucket, name, STANDARD, expected).await?;
         for piece in data.chunks(1 + self.world.below(data.len() as u64 + 1) as usize) {
@@ -161,8 +166,8 @@ impl Client {
     }
 
     /// Writes a name by one PUT, in parts, or as a copy.
-    async fn put(&self, place: Place, bucket: &Rc<Bucket>) -> Result<(), Error> {
-        let (own, name) = (self.world.tick(), place.1);
+    async fn put(&self, key: ObjectKey, bucket: &Rc<Bucket>) -> Result<(), Error> {
+        let (own, name) = (self.world.tick(), key.1);
         let is_locked = bucket.versioning.is_some() && self.world.below(5) == 0;
         let retention = is_locked
             .then(|| Retention { is_compliance: true, until: self.store.now() + LOCK_DAYS * DAY_MS });
@@ -171,16 +176,16 @@ impl Client {
             retention,
             ..Attributes::default()
         };
-        let mut draft =
+        let mut new_version =
             Version { size: self.size(), etag: format!("{own}-{own}"), attributes, ..Version::default() };
         let (mut condition, mut expected) = (Condition::default(), None);
         if self.world.below(4) == 0 {
-            let seen = self.get(place, bucket).await?.map(|object| object.version);
-            expected = Some(seen.as_ref().map(token));
+            let current = self.get(key, bucket).await?.map(|object| object.version);
+            expected = Some(current.as_ref().map(token));
             (condition.differs, condition.matches) =
-                (seen.is_none().then(|| vec!["*".into()]), seen.map(|seen| vec![seen.etag]));
+                (current.is_none().then(|| vec!["*".into()]), current.map(|current| vec![current.etag]));
         }
-        let (data, mut upload, mut staged) = (bytes(own, draft.size), None, None);
+        let (data, mut upload, mut pending) = (bytes(own, new_version.size), None, None);
         match self.world.below(5) {
             0 => {
                 let id = self
@@ -205,9 +210,9 @@ impl Client {
                 let from = (self.pick(&BUCKETS), self.pick(&NAMES));
                 let Some(source) = self.get(from, &self.bucket(from.0).await?).await? else { return Ok(()) };
                 let seed = source.version.etag.split('-').next_back().unwrap_or_default();
-                (draft.etag, draft.size) = (format!("{own}-{seed}"), source.version.size);
-                staged = match source.content {
-                    Content::Inline(bytes) => Some(Staged::inline(bytes)),
+                (new_version.etag, new_version.size) = (format!("{own}-{seed}"), source.version.size);
+                pending = match source.content {
+                    Content::Inline(bytes) => Some(UncommittedContent::inline(bytes)),
                     Content::Parts(parts) => self
                         .store
                         .share(bucket, name, &parts)
@@ -215,38 +220,38 @@ impl Client {
                         .inspect(|_| self.records.count("copies"))?,
                 };
             }
-            _ => staged = Some(self.stage(bucket, name, &data, None).await?),
+            _ => pending = Some(self.stage(bucket, name, &data, None).await?),
         }
         let modelled =
             Modelled { token: own, is_marker: false, is_null: bucket.versioning != Some(true), is_locked };
         let assemble = |_, parts: &mut Vec<Part>| {
             parts.truncate(2);
-            Ok(draft.clone())
+            Ok(new_version.clone())
         };
         let commit = async {
-            let result = match (upload, staged) {
+            let result = match (upload, pending) {
                 (Some(id), _) => self.store.complete_upload(bucket, name, id, &condition, &assemble).await,
-                (None, staged) => {
+                (None, pending) => {
                     self.store
                         .put(
                             bucket,
                             name,
-                            draft.clone(),
-                            staged.expect("no blob has many holders"),
+                            new_version.clone(),
+                            pending.expect("no blob has many holders"),
                             &condition,
                         )
                         .await
                 }
             };
-            self.outcome(place, result.map(Some), is_locked)
+            self.outcome(key, result.map(Some), is_locked)
         };
-        self.record(place, Operation::Put(modelled, expected), commit).await;
+        self.record(key, Operation::Put(modelled, expected), commit).await;
         Ok(())
     }
 
     fn outcome(
         &self,
-        place: Place,
+        key: ObjectKey,
         result: Result<Option<Version>, Error>,
         is_locked: bool,
     ) -> Option<Outcome> {
@@ -256,16 +261,16 @@ impl Client {
                 self.records
                     .versions
                     .borrow_mut()
-                    .extend(named.map(|new| ((place, new.version_id()), (token(&new), is_locked))));
+                    .extend(named.map(|new| ((key, new.version_id()), (token(&new), is_locked))));
                 Some(Outcome::Done)
             }
             Err(Error::PreconditionFailed | Error::NoSuchKey | Error::Locked) => Some(Outcome::Refused),
             Err(Error::LeaseExpired) => None,
-            Err(e) => panic!("{place:?}: {e}"),
+            Err(e) => panic!("{key:?}: {e}"),
         }
     }
 
-    async fn delete(&self, place: Place, bucket: &Bucket) {
+    async fn delete(&self, key: ObjectKey, bucket: &Bucket) {
         let own = self.world.tick();
         let mut deletion = Deletion::of(None);
         deletion.owner.id = own.to_string();
@@ -276,34 +281,34 @@ impl Client {
             is_locked: false,
         };
         let work = async {
-            let result = self.store.delete(bucket, place.1, &deletion).await;
-            self.outcome(place, result.map(|version| version.filter(|version| version.is_marker)), false)
+            let result = self.store.delete(bucket, key.1, &deletion).await;
+            self.outcome(key, result.map(|version| version.filter(|version| version.is_marker)), false)
         };
-        self.record(place, Operation::Delete(marker, bucket.versioning.is_none()), work).await;
+        self.record(key, Operation::Delete(marker, bucket.versioning.is_none()), work).await;
     }
 
-    async fn remove(&self, place: Place, bucket: &Bucket) {
-        let of_place = |((of, id), (token, _)): (&(Place, VersionId), &(u64, bool))| {
-            (*of == place).then_some((*id, Some(*token)))
+    async fn remove(&self, key: ObjectKey, bucket: &Bucket) {
+        let of_key = |((of, id), (token, _)): (&(ObjectKey, VersionId), &(u64, bool))| {
+            (*of == key).then_some((*id, Some(*token)))
         };
         let known: Vec<_> = self
             .records
             .versions
             .borrow()
             .iter()
-            .filter_map(of_place)
+            .filter_map(of_key)
             .chain([(VersionId::Null, None)])
             .collect();
         let (id, token) = self.pick(&known);
         self.records.targeted.borrow_mut().extend(token);
         let work = async {
             self.outcome(
-                place,
-                self.store.delete(bucket, place.1, &Deletion::of(Some(id))).await.map(|_| None),
+                key,
+                self.store.delete(bucket, key.1, &Deletion::of(Some(id))).await.map(|_| None),
                 false,
             )
         };
-        self.record(place, Operation::Remove(token), work).await;
+        self.record(key, Operation::Remove(token), work).await;
     }
 
     /// A listing in small pages. For each name that it covers, it counts as a read.
@@ -343,8 +348,8 @@ impl Client {
             let listed: Vec<_> = all.iter().filter(|entry| entry.name == common.unwrap_or(name)).collect();
             let tokens: Vec<u64> = listed.iter().filter_map(|entry| entry.item.as_ref().map(token)).collect();
             if has_versions {
-                let stayed = before.iter().filter(|((place, _), (token, is_locked))| {
-                    *place == (of, name) && (*is_locked || !self.records.targeted.borrow().contains(token))
+                let stayed = before.iter().filter(|((key, _), (token, is_locked))| {
+                    *key == (of, name) && (*is_locked || !self.records.targeted.borrow().contains(token))
                 });
                 for (_, (token, _)) in stayed {
                     assert!(
@@ -379,34 +384,34 @@ impl Client {
                 .inspect(|()| self.records.count("deleted buckets"));
         }
         let (name, data) = (self.world.tick().to_string(), bytes(0, self.size()));
-        let (version, staged) = (
+        let (version, pending) = (
             Version { size: data.len() as u64, ..Version::default() },
             self.stage(&bucket, &name, &data, None).await?,
         );
-        self.store.put(&bucket, &name, version, staged, &Condition::default()).await?;
+        self.store.put(&bucket, &name, version, pending, &Condition::default()).await?;
         self.store.io.pause(Duration::from_millis(self.world.below(30))).await;
         assert!(self.store.reload(&bucket).await.is_ok(), "a bucket was deleted with its object {name}");
         self.store.delete(&bucket, &name, &Deletion::of(None)).await.map(drop)
     }
 
     async fn step(&self) -> Result<(), Error> {
-        let place = (self.pick(&BUCKETS), self.pick(&NAMES));
-        let bucket = self.bucket(place.0).await?;
+        let key = (self.pick(&BUCKETS), self.pick(&NAMES));
+        let bucket = self.bucket(key.0).await?;
         match self.world.below(100) {
-            0..40 => self.put(place, &bucket).await,
-            40..50 => match self.get(place, &bucket).await? {
-                Some(object) => self.verify(&bucket, place.1, &object).await,
+            0..40 => self.put(key, &bucket).await,
+            40..50 => match self.get(key, &bucket).await? {
+                Some(object) => self.verify(&bucket, key.1, &object).await,
                 None => Ok(()),
             },
             50..60 => {
-                self.delete(place, &bucket).await;
+                self.delete(key, &bucket).await;
                 Ok(())
             }
             60..68 => {
-                self.remove(place, &bucket).await;
+                self.remove(key, &bucket).await;
                 Ok(())
             }
-            68..76 => self.list(place.0, &bucket).await,
+            68..76 => self.list(key.0, &bucket).await,
             76..80 => {
                 let is_enabled = self.world.below(4) > 0;
                 let switch = |bucket: &mut Bucket| {

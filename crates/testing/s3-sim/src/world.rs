@@ -1,11 +1,11 @@
 //! [`World`]: tasks, a clock, and one OSD behind a network that keeps no order.
 
 use bytes::Bytes;
-use dice::Dice;
 use messages::osd_op::OpReply;
 use messages::{OpCode, OsdOp};
 use osd_ops::testing::Harness;
 use rados_core::{Answer, Ask};
+use rng::Rng;
 use s3_store::records::{Config, FORMAT, STANDARD};
 use s3_store::registry::{Update, key};
 use s3_store::{Io, LocalFuture, Store, Tuning};
@@ -54,7 +54,7 @@ pub struct World {
     now: Cell<u64>,
     /// Clocks have jumped by so much.
     jumped: Cell<u64>,
-    pub(crate) dice: RefCell<Dice>,
+    pub(crate) rng: RefCell<Rng>,
     pub(crate) has_faults: Cell<bool>,
     /// Every pool says that it is full.
     pub is_full: Cell<bool>,
@@ -73,7 +73,7 @@ impl World {
         let world = Rc::new(World {
             now,
             jumped,
-            dice: Dice::new(seed).into(),
+            rng: Rng::new(seed).into(),
             has_faults,
             is_full,
             agenda,
@@ -112,7 +112,7 @@ impl World {
     }
 
     pub(crate) fn below(&self, limit: u64) -> u64 {
-        self.dice.borrow_mut().below(limit)
+        self.rng.borrow_mut().below(limit)
     }
 
     pub(crate) fn process(self: &Rc<Self>, skew: u64) -> Rc<Process> {
@@ -166,9 +166,9 @@ impl World {
     }
 
     /// Runs a request at once.
-    pub fn serve(&self, ask: &Ask) -> Answer {
-        let pool = ask.object.locator.pool;
-        if ask.ops.first().is_some_and(|op| op.code == OpCode::PGNLS) {
+    pub fn serve(&self, request: &Ask) -> Answer {
+        let pool = request.object.locator.pool;
+        if request.ops.first().is_some_and(|op| op.code == OpCode::PGNLS) {
             let mut e = denc::Encoder::new(denc::Features::ALL);
             let listed: Vec<_> = self.objects(pool).into_iter().map(|name| ("", (name, ""))).collect();
             e.versioned(1, 1, |e| e.put(&(HObject::MAX, listed)));
@@ -179,12 +179,12 @@ impl World {
         }
         let harness = &mut self.pools.borrow_mut()[pool.0 as usize - 1];
         (harness.now, harness.flags) =
-            (Utime::from_nanos(START + self.jumped.get() + self.now.get()), ask.flags);
-        let outcome = harness.run(&String::from_utf8_lossy(&ask.object.name), &ask.ops);
+            (Utime::from_nanos(START + self.jumped.get() + self.now.get()), request.flags);
+        let outcome = harness.run(&String::from_utf8_lossy(&request.object.name), &request.ops);
         let reply =
             |(op, (rval, data)): (&OsdOp, (i32, Bytes))| OpReply { op: op.clone().with_data(data), rval };
         let ops =
-            ask.ops.iter().zip(outcome.ops.into_iter().map(|op| (op.rval, op.out))).map(reply).collect();
+            request.ops.iter().zip(outcome.ops.into_iter().map(|op| (op.rval, op.out))).map(reply).collect();
         Answer { result: outcome.result, ops, user_version: outcome.user_version, by_replica: false }
     }
 
@@ -238,10 +238,10 @@ impl Handle {
 }
 
 impl Io for Handle {
-    fn send(&self, ask: Ask, then: Box<dyn FnOnce(Answer)>) {
+    fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
         let process = Handle(self.0.clone());
         self.world().after(self.world().delay(), None, move || {
-            let (world, answer) = (process.world(), process.world().serve(&ask));
+            let (world, answer) = (process.world(), process.world().serve(&request));
             world.after(world.delay(), Some(process.0), move || then(answer));
         });
     }
@@ -255,7 +255,7 @@ impl Io for Handle {
     }
 
     fn draw(&self) -> u64 {
-        self.world().dice.borrow_mut().roll()
+        self.world().rng.borrow_mut().next_u64()
     }
 
     fn pause(&self, time: Duration) -> LocalFuture<'_, ()> {

@@ -2,17 +2,17 @@
 //! answer.
 
 use crate::net::Sid;
-use crate::oracle::AskId;
-use dice::Dice;
+use crate::oracle::RequestId;
 use messages::MPoolOp;
 use rados_core::SessionId;
+use rng::Rng;
 use std::collections::BTreeMap;
 use types::PoolId;
 
 /// A request of a client, as the oracle knows it.
 pub struct Op {
     /// The oracle's name for it.
-    pub ask: AskId,
+    pub request_id: RequestId,
     /// Pool.
     pub pool: PoolId,
     /// Object.
@@ -38,9 +38,9 @@ pub struct Client {
     /// Sessions with OSDs.
     pub(crate) sessions: BTreeMap<SessionId, Sid>,
     /// Requests without an answer.
-    pub ops: BTreeMap<AskId, Op>,
+    pub ops: BTreeMap<RequestId, Op>,
     /// Snapshot requests without an answer.
-    pub pool_ops: BTreeMap<AskId, MPoolOp>,
+    pub pool_ops: BTreeMap<RequestId, MPoolOp>,
 }
 
 impl Client {
@@ -48,7 +48,7 @@ impl Client {
     pub fn new(seed: u64, c: usize) -> Client {
         Client {
             gid: 4100 + c as u64,
-            core: rados_core::Client::new(Dice::stream(seed, 100 + c as u64)),
+            core: rados_core::Client::new(Rng::stream(seed, 100 + c as u64)),
             mon: None,
             sessions: BTreeMap::new(),
             ops: BTreeMap::new(),

@@ -3,7 +3,7 @@
 
 use crate::client::Op;
 use crate::clock::{MS, SEC};
-use crate::model::Seen;
+use crate::model::ReadResult;
 use crate::mon::mon_address;
 use crate::net::{Chan, End, Node, Sid};
 use crate::world::{Ev, World};
@@ -89,23 +89,23 @@ impl World {
             pad: 0,
             crush_rule: -1,
         };
-        let id = self.work.ask();
+        let id = self.work.next_request_id();
         self.clients[c].pool_ops.insert(id, m.clone());
-        self.client_event(c, Event::AskMon(AskId(id), Message::new(&m, FEATURES)));
+        self.client_event(c, Event::MonRequest(AskId(id), Message::new(&m, FEATURES)));
     }
 
     fn client_pool_op_answered(&mut self, c: usize, id: AskId, msg: &Message) {
         let Ok(m) = msg.decode::<MPoolOpReply>() else { return };
-        if let Some(asked) = self.clients[c].pool_ops.remove(&id.0) {
-            self.snap_answered(c, &asked, &m);
+        if let Some(request) = self.clients[c].pool_ops.remove(&id.0) {
+            self.snap_answered(c, &request, &m);
         }
     }
 
     /// A new request.
-    pub fn client_ask(&mut self, c: usize, op: Op, ask: Ask) {
-        let id = op.ask;
+    pub fn client_submit(&mut self, c: usize, op: Op, request: Ask) {
+        let id = op.request_id;
         self.clients[c].ops.insert(id, op);
-        self.client_event(c, Event::Ask(AskId(id), ask));
+        self.client_event(c, Event::Ask(AskId(id), request));
     }
 
     /// The OSDs of an object, as the client's map has them.
@@ -155,34 +155,36 @@ impl World {
         let name = &op.name;
         let checked = if op.write {
             // In a full pool, deletions pass the writes that the client holds back.
-            let passed = |o: &&Op| o.write && o.name == *name && o.ask < op.ask && !self.work.large;
+            let passed =
+                |o: &&Op| o.write && o.name == *name && o.request_id < op.request_id && !self.work.large;
             let checked = match self.clients[c].ops.values().find(passed) {
                 Some(earlier) => {
-                    Err(format!("{name}: it has overtaken the same client's write {}", earlier.ask))
+                    Err(format!("{name}: it has overtaken the same client's write {}", earlier.request_id))
                 }
-                None => self.oracle.answer_write(name, op.ask, answer.result),
+                None => self.oracle.answer_write(name, op.request_id, answer.result),
             };
             self.write_acknowledged();
             checked
         } else {
             self.stats.reads += 1;
             self.stats.replica_reads += u64::from(answer.by_replica);
-            let shown = if answer.result < 0 { Err(answer.result) } else { seen(answer, op.range) };
+            let shown = if answer.result < 0 { Err(answer.result) } else { read_result(answer, op.range) };
             match shown {
                 Err(-1000) => Err(format!("{name}: the answer to a read does not decode: {answer:?}")),
-                a => self.oracle.answer_read(name, op.ask, &a),
+                a => self.oracle.answer_read(name, op.request_id, &a),
             }
         };
         if let Err(what) = checked {
-            self.fail(format!("client {c} request {}: {what}\n  answer {answer:?}", op.ask));
+            self.fail(format!("client {c} request {}: {what}\n  answer {answer:?}", op.request_id));
         }
         self.op_done(c);
     }
 }
 
 /// What a read's answer shows. Error -1000: it does not decode.
-fn seen(answer: &Answer, range: (u64, u64)) -> Result<Seen, i32> {
-    let mut out = Seen { range, size: 0, data: Bytes::new(), xattrs: BTreeMap::new(), omap: BTreeMap::new() };
+fn read_result(answer: &Answer, range: (u64, u64)) -> Result<ReadResult, i32> {
+    let mut out =
+        ReadResult { range, size: 0, data: Bytes::new(), xattrs: BTreeMap::new(), omap: BTreeMap::new() };
     for r in &answer.ops {
         let d = &mut Decoder::new(&r.op.data);
         match r.op.code {

@@ -75,9 +75,9 @@ pub struct State {
 impl State {
     /// An object that never was.
     pub fn absent() -> State {
-        State { head: None, seq: 0, clones: BTreeMap::new(), hash: 0 }.sealed()
+        State { head: None, seq: 0, clones: BTreeMap::new(), hash: 0 }.with_hash()
     }
-    fn sealed(mut self) -> State {
+    fn with_hash(mut self) -> State {
         let mut h = DefaultHasher::new();
         self.head.hash(&mut h);
         self.seq.hash(&mut h);
@@ -121,7 +121,7 @@ impl State {
             next.seq = 0;
             next.clones.clear();
         }
-        (0, Some(next.sealed()))
+        (0, Some(next.with_hash()))
     }
     /// For people: the version markers.
     pub fn brief(&self) -> String {
@@ -198,7 +198,7 @@ impl Act {
 
 /// What a read brought back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ReadResult {
     /// Offset and length that were asked for; length 0 is the whole object.
     pub range: (u64, u64),
     /// Size of the object.
@@ -211,7 +211,7 @@ pub struct Seen {
     pub omap: BTreeMap<Bytes, Bytes>,
 }
 
-impl Seen {
+impl ReadResult {
     /// True when `o` looks like this.
     pub fn matches(&self, o: &Obj) -> bool {
         let (off, len) = self.range;

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use cephx::AuthName;
 use cephx::env::Env;
 use cephx::keyserver::{AuthConfig, EntityAuth};
-use dice::Dice;
 use mon_core::{MkfsConfig, MonConfig, MonCore, Proposal};
+use rng::Rng;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,7 +29,7 @@ pub fn mgr_address(inc: u32) -> EntityAddr {
 #[derive(Debug)]
 pub struct SimEnv {
     pub(crate) now: Cell<Utime>,
-    rng: RefCell<Dice>,
+    rng: RefCell<Rng>,
 }
 impl Env for SimEnv {
     fn now(&self) -> Utime {
@@ -57,7 +57,7 @@ pub struct MonNode {
     /// Commands of the run's own operator, one after the other.
     pub commands: std::collections::VecDeque<String>,
     /// The command that was sent and not answered.
-    pub asked: Option<(u64, String)>,
+    pub pending_command: Option<(u64, String)>,
     pub(crate) next_token: u64,
 }
 
@@ -66,7 +66,7 @@ impl MonNode {
     pub fn new(seed: u64, fsid: Fsid, options: BTreeMap<String, String>) -> MonNode {
         let env = Rc::new(SimEnv {
             now: Cell::new(Utime::from_secs(1_795_354_800)),
-            rng: RefCell::new(Dice::stream(seed, 2)),
+            rng: RefCell::new(Rng::stream(seed, 2)),
         });
         let config = MonConfig {
             name: "a".to_owned(),
@@ -94,7 +94,7 @@ impl MonNode {
             env,
             config,
             commands: Default::default(),
-            asked: None,
+            pending_command: None,
             next_token: 1,
         }
     }

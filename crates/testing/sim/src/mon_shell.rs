@@ -5,7 +5,7 @@ use crate::clock::{MS, SEC};
 use crate::mon::{mgr_address, mon_address};
 use crate::net::{Chan, End, Listener, Node, Sid, address};
 use crate::world::{Ev, World};
-use mon_core::{Batch, MemberNews, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
+use mon_core::{Batch, MemberReport, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role};
 use std::collections::BTreeMap;
 use types::{AddrVec, EntityName, OsdId};
 
@@ -34,7 +34,7 @@ impl World {
             }
         }
         self.trace.line(self.now, || format!("mon starts (incarnation {inc})"));
-        self.mon_event(MonEvent::News(MemberNews {
+        self.mon_event(MonEvent::MemberReport(MemberReport {
             name: "a".to_owned(),
             metadata: BTreeMap::from([
                 ("hostname".to_owned(), "sim".to_owned()),
@@ -44,7 +44,7 @@ impl World {
                 ),
             ]),
             mgr_addrs: AddrVec(vec![mgr_address(inc)]),
-            ..MemberNews::default()
+            ..MemberReport::default()
         }));
         if let Some(p) = self.mon.logged.take() {
             self.persist(&p.batch);
@@ -55,7 +55,7 @@ impl World {
         self.mon_event(MonEvent::Quorum(QuorumInfo::alone("a", epoch, now)));
         self.mon_event(MonEvent::Readable(true));
         self.after(100 * MS, Ev::MonTick(inc));
-        if let Some((_, c)) = self.mon.asked.take() {
+        if let Some((_, c)) = self.mon.pending_command.take() {
             self.mon.commands.push_front(c);
         }
     }
@@ -120,8 +120,8 @@ impl World {
             | MonEffect::Central(_) => {}
             MonEffect::Forward(..)
             | MonEffect::TellLeader(_)
-            | MonEffect::Look(..)
-            | MonEffect::Seen(..)
+            | MonEffect::Probe(..)
+            | MonEffect::ProbeReply(..)
             | MonEffect::Admit { .. }
             | MonEffect::Tell { .. }
             | MonEffect::TakePart(_)
@@ -156,19 +156,19 @@ impl World {
     }
 
     fn next_command(&mut self) {
-        if self.mon.asked.is_some() || self.mon.core.is_none() {
+        if self.mon.pending_command.is_some() || self.mon.core.is_none() {
             return;
         }
         let Some(command) = self.mon.commands.pop_front() else { return };
         self.mon.next_token += 1;
         let token = self.mon.next_token;
-        self.mon.asked = Some((token, command.clone()));
+        self.mon.pending_command = Some((token, command.clone()));
         self.trace.line(self.now, || format!("operator: {command}"));
         self.mon_event(MonEvent::LocalCommand { token, command });
     }
 
     fn command_answered(&mut self, token: u64, ret: i32, outs: &str) {
-        let Some((_, command)) = self.mon.asked.take_if(|(t, _)| *t == token) else { return };
+        let Some((_, command)) = self.mon.pending_command.take_if(|(t, _)| *t == token) else { return };
         // EEXIST: the command was asked again after a crash.
         // A single step of `pg_num` may come too late: the manager takes steps, too.
         // EAGAIN: the primary that is to scrub has just gone.

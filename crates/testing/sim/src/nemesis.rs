@@ -7,8 +7,8 @@
 use crate::clock::SEC;
 use crate::net::Node;
 use crate::tight::is_tight;
-use dice::Dice;
 use pg::PgConfig;
+use rng::Rng;
 use std::collections::BTreeMap;
 
 /// Kinds of faults.
@@ -95,7 +95,7 @@ pub enum Heal {
 
 /// The upgrade of a run.
 pub struct Upgrade {
-    pub(crate) rng: Dice,
+    pub(crate) rng: Rng,
     /// The cluster begins at format level 1.
     pub enabled: bool,
     pub(crate) finalized: bool,
@@ -104,14 +104,14 @@ pub struct Upgrade {
 impl Upgrade {
     /// In a fifth of the `ordinary` runs, or when it is `wanted`.
     pub fn new(seed: u64, ordinary: bool, wanted: bool) -> Upgrade {
-        let mut rng = Dice::stream(seed, 55);
+        let mut rng = Rng::stream(seed, 55);
         Upgrade { enabled: (rng.chance(200) && ordinary) || wanted, finalized: false, rng }
     }
 }
 
 /// The run's faults.
 pub struct Nemesis {
-    pub(crate) rng: Dice,
+    pub(crate) rng: Rng,
     pub(crate) kinds: Vec<Kind>,
     /// Time between faults, at most.
     pub(crate) gap: u64,
@@ -133,7 +133,7 @@ pub struct Nemesis {
 impl Nemesis {
     /// Drawn from the seed, or of the one kind that is asked for; nothing goes wrong in a healthy run.
     pub fn new(seed: u64, healthy: bool, only: Option<Kind>) -> Nemesis {
-        let mut rng = Dice::stream(seed, 4);
+        let mut rng = Rng::stream(seed, 4);
         let some = *rng.pick(&[250, 400, 700]);
         let mut kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|_| rng.chance(some)).collect();
         if kinds.is_empty() {

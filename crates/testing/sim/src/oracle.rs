@@ -2,19 +2,19 @@
 //! effect as a whole at one moment between its sending and its answer, once.
 //!
 //! Just-in-time linearization: the oracle keeps every way in which the requests so far can have taken effect
-//! (a [`Way`]) and drops those that an answer contradicts. When none is left, an acknowledged write was lost,
+//! (a [`Linearization`]) and drops those that an answer contradicts. When none is left, an acknowledged write was lost,
 //! a read was stale or torn, or a write happened twice.
 
-use crate::model::{Act, ECANCELED, ENOENT, Obj, Seen, State, WriteReq};
+use crate::model::{Act, ECANCELED, ENOENT, Obj, ReadResult, State, WriteReq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
 /// Ways kept for one object; more are a fault of the workload.
-const WAYS_MAX: usize = 20_000;
+const LINEARIZATIONS_MAX: usize = 20_000;
 
 /// A request's name.
-pub type AskId = u64;
+pub type RequestId = u64;
 
 #[derive(Clone, Debug)]
 enum Pending {
@@ -23,50 +23,50 @@ enum Pending {
 }
 
 #[derive(Clone, Debug)]
-struct Way {
+struct Linearization {
     state: Rc<State>,
     /// Writes that have taken effect and are not answered, with the result that they must answer.
-    done: BTreeMap<AskId, i32>,
+    done: BTreeMap<RequestId, i32>,
     /// States that each unanswered read may have seen.
-    seen: BTreeMap<AskId, Vec<Rc<State>>>,
+    observed: BTreeMap<RequestId, Vec<Rc<State>>>,
 }
 
-impl Way {
+impl Linearization {
     fn key(&self) -> u64 {
         let mut h = DefaultHasher::new();
         self.state.hash().hash(&mut h);
         self.done.hash(&mut h);
-        for (id, all) in &self.seen {
+        for (id, all) in &self.observed {
             id.hash(&mut h);
             all.iter().for_each(|s| s.hash().hash(&mut h));
         }
         h.finish()
     }
-    fn with(&self, id: AskId, req: &WriteReq) -> Way {
+    fn with(&self, id: RequestId, req: &WriteReq) -> Linearization {
         let (result, next) = self.state.apply(req);
-        let mut way = self.clone();
-        way.done.insert(id, result);
+        let mut linearization = self.clone();
+        linearization.done.insert(id, result);
         if let Some(next) = next {
-            way.state = Rc::new(next);
-            for all in way.seen.values_mut() {
-                if all.iter().all(|s| s.hash() != way.state.hash()) {
-                    all.push(way.state.clone());
+            linearization.state = Rc::new(next);
+            for all in linearization.observed.values_mut() {
+                if all.iter().all(|s| s.hash() != linearization.state.hash()) {
+                    all.push(linearization.state.clone());
                 }
             }
         }
-        way
+        linearization
     }
 }
 
 /// One object's history.
 #[derive(Clone, Debug)]
 struct History {
-    ways: Vec<Way>,
-    pending: BTreeMap<AskId, Pending>,
+    linearizations: Vec<Linearization>,
+    pending: BTreeMap<RequestId, Pending>,
 }
 
 /// The answer to a read.
-pub type ReadAnswer = Result<Seen, i32>;
+pub type ReadAnswer = Result<ReadResult, i32>;
 
 /// All objects' histories.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,11 @@ pub struct Oracle {
 impl Oracle {
     fn object(&mut self, name: &str) -> &mut History {
         self.objects.entry(name.to_owned()).or_insert_with(|| History {
-            ways: vec![Way { state: Rc::new(State::absent()), done: BTreeMap::new(), seen: BTreeMap::new() }],
+            linearizations: vec![Linearization {
+                state: Rc::new(State::absent()),
+                done: BTreeMap::new(),
+                observed: BTreeMap::new(),
+            }],
             pending: BTreeMap::new(),
         })
     }
@@ -90,40 +94,43 @@ impl Oracle {
     /// Largest size that the object can have now.
     pub fn size_max(&self, name: &str) -> usize {
         let size = |s: &State| s.head.as_ref().map_or(0, |o: &Rc<Obj>| o.data.len());
-        self.objects.get(name).and_then(|h| h.ways.iter().map(|w| size(&w.state)).max()).unwrap_or(0)
+        self.objects
+            .get(name)
+            .and_then(|h| h.linearizations.iter().map(|w| size(&w.state)).max())
+            .unwrap_or(0)
     }
     /// Value of an xattr in some possible state.
     pub fn some_xattr(&self, name: &str, xattr: &[u8]) -> Option<bytes::Bytes> {
-        self.objects.get(name)?.ways.first()?.state.head.as_ref()?.xattrs.get(xattr).cloned()
+        self.objects.get(name)?.linearizations.first()?.state.head.as_ref()?.xattrs.get(xattr).cloned()
     }
     /// A write leaves its client.
-    pub fn ask_write(&mut self, name: &str, id: AskId, req: Rc<WriteReq>) {
+    pub fn begin_write(&mut self, name: &str, id: RequestId, req: Rc<WriteReq>) {
         self.object(name).pending.insert(id, Pending::Write(req));
     }
     /// A read leaves its client.
-    pub fn ask_read(&mut self, name: &str, id: AskId, snap: Option<u64>) {
+    pub fn begin_read(&mut self, name: &str, id: RequestId, snap: Option<u64>) {
         let h = self.object(name);
         h.pending.insert(id, Pending::Read(snap));
-        for w in &mut h.ways {
-            w.seen.insert(id, vec![w.state.clone()]);
+        for w in &mut h.linearizations {
+            w.observed.insert(id, vec![w.state.clone()]);
         }
     }
     /// A write was answered.
-    pub fn answer_write(&mut self, name: &str, id: AskId, result: i32) -> Result<(), String> {
+    pub fn answer_write(&mut self, name: &str, id: RequestId, result: i32) -> Result<(), String> {
         let h = self.object(name);
         let before = h.clone();
         let guarded = matches!(h.pending.get(&id), Some(Pending::Write(r)) if r.acts.first().is_some_and(|a| matches!(a, Act::CmpXattr(..))));
         let result = if guarded && result == ENOENT { ECANCELED } else { result };
         h.expand(|w| w.done.contains_key(&id))?;
-        h.ways.retain(|w| w.done.get(&id) == Some(&result));
-        for w in &mut h.ways {
+        h.linearizations.retain(|w| w.done.get(&id) == Some(&result));
+        for w in &mut h.linearizations {
             w.done.remove(&id);
         }
         h.pending.remove(&id);
         h.settle().map_err(|()| before.explain(name, id, &format!("answered {result}")))
     }
     /// A read was answered.
-    pub fn answer_read(&mut self, name: &str, id: AskId, answer: &ReadAnswer) -> Result<(), String> {
+    pub fn answer_read(&mut self, name: &str, id: RequestId, answer: &ReadAnswer) -> Result<(), String> {
         let h = self.object(name);
         let Some(Pending::Read(snap)) = h.pending.get(&id).cloned() else {
             return Err(format!("{name}: a read was answered twice"));
@@ -131,19 +138,19 @@ impl Oracle {
         let before = h.clone();
         let fits = |s: &State| match (s.at(snap), answer) {
             (None, Err(e)) => *e == crate::model::ENOENT,
-            (Some(o), Ok(seen)) => seen.matches(o),
+            (Some(o), Ok(observed)) => observed.matches(o),
             _ => false,
         };
-        let matched = |w: &Way| w.seen.get(&id).is_some_and(|all| all.iter().any(|s| fits(s)));
+        let matched = |w: &Linearization| w.observed.get(&id).is_some_and(|all| all.iter().any(|s| fits(s)));
         h.expand(matched)?;
-        h.ways.retain(matched);
-        for w in &mut h.ways {
-            w.seen.remove(&id);
+        h.linearizations.retain(matched);
+        for w in &mut h.linearizations {
+            w.observed.remove(&id);
         }
         h.pending.remove(&id);
         h.settle().map_err(|()| {
             let got = match answer {
-                Ok(seen) => seen.brief(),
+                Ok(observed) => observed.brief(),
                 Err(e) => format!("error {e}"),
             };
             before.explain(name, id, &format!("read at {snap:?} saw {got}"))
@@ -153,15 +160,15 @@ impl Oracle {
 
 impl History {
     /// Lets unanswered writes take effect, in every order, until `enough` holds.
-    fn expand(&mut self, enough: impl Fn(&Way) -> bool) -> Result<(), String> {
+    fn expand(&mut self, enough: impl Fn(&Linearization) -> bool) -> Result<(), String> {
         let mut out = Vec::new();
         let mut known = BTreeSet::new();
-        let mut work = std::mem::take(&mut self.ways);
+        let mut work = std::mem::take(&mut self.linearizations);
         while let Some(w) = work.pop() {
             if !known.insert(w.key()) {
                 continue;
             }
-            if known.len() > WAYS_MAX {
+            if known.len() > LINEARIZATIONS_MAX {
                 return Err("oracle: too many ways; the workload has too many open writes".to_owned());
             }
             if !enough(&w) {
@@ -175,21 +182,21 @@ impl History {
             }
             out.push(w);
         }
-        self.ways = out;
+        self.linearizations = out;
         Ok(())
     }
     fn settle(&mut self) -> Result<(), ()> {
         let mut known = BTreeSet::new();
-        self.ways.retain(|w| known.insert(w.key()));
-        if self.ways.is_empty() { Err(()) } else { Ok(()) }
+        self.linearizations.retain(|w| known.insert(w.key()));
+        if self.linearizations.is_empty() { Err(()) } else { Ok(()) }
     }
-    fn explain(&self, name: &str, id: AskId, what: &str) -> String {
+    fn explain(&self, name: &str, id: RequestId, what: &str) -> String {
         let mut out = format!("{name}: request {id} {what}; no order of effects explains it.");
-        for (n, w) in self.ways.iter().take(6).enumerate() {
+        for (n, w) in self.linearizations.iter().take(6).enumerate() {
             out +=
                 &format!("\n  possible state {n}: {} (applied, unanswered: {:?})", w.state.brief(), w.done);
-            if let Some(seen) = w.seen.get(&id) {
-                for s in seen.iter().take(6) {
+            if let Some(observed) = w.observed.get(&id) {
+                for s in observed.iter().take(6) {
                     out += &format!("\n    visible to the read: {}", s.brief());
                 }
             }
@@ -232,7 +239,7 @@ mod tests {
         })
     }
     fn saw(text: &'static str) -> ReadAnswer {
-        Ok(Seen {
+        Ok(ReadResult {
             range: (0, 0),
             size: text.len() as u64,
             data: Bytes::from_static(text.as_bytes()),
@@ -244,16 +251,16 @@ mod tests {
     #[test]
     fn a_lost_write_and_a_stale_read_are_seen() {
         let mut o = Oracle::default();
-        o.ask_write("x", 1, full("a"));
+        o.begin_write("x", 1, full("a"));
         o.answer_write("x", 1, 0).unwrap();
-        o.ask_read("x", 2, None);
+        o.begin_read("x", 2, None);
         assert!(o.clone().answer_read("x", 2, &Err(-2)).is_err(), "lost");
-        o.ask_write("x", 3, full("b"));
+        o.begin_write("x", 3, full("b"));
         // Either is fine while the write is open.
         o.clone().answer_read("x", 2, &saw("a")).unwrap();
         o.answer_read("x", 2, &saw("b")).unwrap();
         // But what one read has seen, a later one must see too.
-        o.ask_read("x", 4, None);
+        o.begin_read("x", 4, None);
         assert!(o.clone().answer_read("x", 4, &saw("a")).is_err(), "stale");
         o.answer_read("x", 4, &saw("b")).unwrap();
         o.answer_write("x", 3, 0).unwrap();
@@ -267,9 +274,9 @@ mod tests {
             snap_seq: 0,
             snaps: vec![],
         });
-        o.ask_write("x", 1, req);
+        o.begin_write("x", 1, req);
         o.answer_write("x", 1, 0).unwrap();
-        o.ask_read("x", 2, None);
+        o.begin_read("x", 2, None);
         assert!(o.clone().answer_read("x", 2, &saw("zz")).is_err());
         o.answer_read("x", 2, &saw("z")).unwrap();
     }
@@ -277,11 +284,11 @@ mod tests {
     #[test]
     fn concurrent_writes_may_end_in_either_order() {
         let mut o = Oracle::default();
-        o.ask_write("x", 1, full("a"));
-        o.ask_write("x", 2, full("b"));
+        o.begin_write("x", 1, full("a"));
+        o.begin_write("x", 2, full("b"));
         o.answer_write("x", 1, 0).unwrap();
         o.answer_write("x", 2, 0).unwrap();
-        o.ask_read("x", 3, None);
+        o.begin_read("x", 3, None);
         o.clone().answer_read("x", 3, &saw("a")).unwrap();
         o.clone().answer_read("x", 3, &saw("b")).unwrap();
         assert!(o.answer_read("x", 3, &saw("c")).is_err());
@@ -290,12 +297,12 @@ mod tests {
     #[test]
     fn a_snapshot_keeps_what_was() {
         let mut o = Oracle::default();
-        o.ask_write("x", 1, full("a"));
+        o.begin_write("x", 1, full("a"));
         o.answer_write("x", 1, 0).unwrap();
         let req = WriteReq { snap_seq: 4, snaps: vec![4], ..(*full("b")).clone() };
-        o.ask_write("x", 2, Rc::new(req));
+        o.begin_write("x", 2, Rc::new(req));
         o.answer_write("x", 2, 0).unwrap();
-        o.ask_read("x", 3, Some(4));
+        o.begin_read("x", 3, Some(4));
         assert!(o.clone().answer_read("x", 3, &saw("b")).is_err());
         o.answer_read("x", 3, &saw("a")).unwrap();
     }

@@ -160,8 +160,8 @@ impl ObjectStore for TapStore {
     fn statfs(&self) -> StoreStatfs {
         self.store.statfs()
     }
-    fn make_room(&mut self) {
-        self.store.make_room();
+    fn reclaim_space(&mut self) {
+        self.store.reclaim_space();
     }
     fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
         self.store.pool_usage()

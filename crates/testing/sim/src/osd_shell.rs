@@ -5,12 +5,12 @@ use crate::mon::mon_address;
 use crate::net::{Chan, End, Listener, Node, Sid, address};
 use crate::osd::{LaneWork, OsdNode, OsdRun, TapStore};
 use crate::world::{Ev, Inject, World};
-use dice::Dice;
 use messages::Message;
 use objstore::{CommitToken, ObjectStore};
 use osd_core::{
     LogLevel, Net, OsdAddrs, OsdConfig, OsdCore, OsdEffect, OsdEvent, Peer, SessionId, Superblock,
 };
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store_core::simdev::SimDevice;
@@ -21,7 +21,7 @@ const JOURNAL_BYTES: u64 = 4 << 20;
 
 impl OsdNode {
     /// A made store, not running.
-    pub fn new(i: usize, cluster: Fsid, data_bytes: u64, rng: &mut Dice) -> OsdNode {
+    pub fn new(i: usize, cluster: Fsid, data_bytes: u64, rng: &mut Rng) -> OsdNode {
         let mut bytes = [0; 16];
         rng.fill(&mut bytes);
         let uuid = Fsid::from_random(bytes);
@@ -145,8 +145,8 @@ impl World {
             Some(Inject::Shards(bug)) => Some(bug),
             Some(Inject::AckBeforeSync | Inject::Store(_)) | None => None,
         };
-        let mut dice = Dice::stream(self.rng.roll(), 7);
-        let random = Box::new(move || dice.roll());
+        let mut rng = Rng::stream(self.rng.next_u64(), 7);
+        let random = Box::new(move || rng.next_u64());
         let mut core = match OsdCore::load(cfg, (now, mono), random, &mut store) {
             Ok(c) => c,
             Err(e) => {
@@ -184,13 +184,13 @@ impl World {
     /// Ends an OSD's process. With `power` the disk forgets what it had not synced.
     pub fn crash_osd(&mut self, i: usize, power: bool) {
         let inc = self.osds[i].inc;
-        let dice = self.rng.roll();
+        let crash_seed = self.rng.next_u64();
         let node = &mut self.osds[i];
         if node.run.take().is_none() {
             return;
         }
         if power {
-            node.dev.crash(&mut Dice::new(dice));
+            node.dev.crash(&mut Rng::new(crash_seed));
             node.power_off = true;
         }
         self.trace.line(self.now, || format!("osd.{i} crashes{}", if power { ", power lost" } else { "" }));

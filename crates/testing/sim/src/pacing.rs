@@ -1,23 +1,23 @@
 //! The pace of background jobs: small limits for each seed, and the check that OSDs keep them.
 
 use crate::world::World;
-use dice::Dice;
 use pg::Pacing;
+use rng::Rng;
 use std::time::Duration;
 
 impl World {
     /// The same for all OSDs of a seed.
     pub(crate) fn pacing(&self) -> Pacing {
-        let mut dice = Dice::stream(self.seed, 40);
+        let mut rng = Rng::stream(self.seed, 40);
         let mut pacing = Pacing {
-            rotational: dice.chance(300),
-            max_backfills: *dice.pick(&[1, 1, 2]),
+            rotational: rng.chance(300),
+            max_backfills: *rng.pick(&[1, 1, 2]),
             max_chunk: self.nemesis.chunk,
             ..Pacing::default()
         };
-        pacing.max_active.any = *dice.pick(&[0, 1, 2]);
+        pacing.max_active.any = *rng.pick(&[0, 1, 2]);
         for sleep in [&mut pacing.recovery_sleep, &mut pacing.snap_trim_sleep, &mut pacing.delete_sleep] {
-            sleep.any = Duration::from_millis(*dice.pick(&[0, 0, 0, 20]));
+            sleep.any = Duration::from_millis(*rng.pick(&[0, 0, 0, 20]));
         }
         pacing
     }

@@ -1,7 +1,7 @@
 //! How the pools of a run keep their data.
 
-use dice::Dice;
 use ec::{Code, Matrix, Profile};
+use rng::Rng;
 
 /// With 4+1 and 5+2, a small write changes parity by its delta.
 const PROFILES: [(usize, usize); 6] = [(2, 1), (2, 2), (3, 2), (4, 1), (4, 2), (5, 2)];
@@ -27,7 +27,7 @@ impl Redundancy {
         if !is_erasure {
             return Redundancy { profile: None, size: 3, min_size: 2 };
         }
-        let mut rng = Dice::stream(seed, 60);
+        let mut rng = Rng::stream(seed, 60);
         let (&(k, m), &(matrix, _)) = (rng.pick(&PROFILES), rng.pick(&MATRICES));
         let min_size = k + usize::from(m > 1 && rng.chance(800));
         Redundancy { profile: Some(Profile { k, m, matrix }), size: k + m, min_size }

@@ -65,12 +65,12 @@ impl World {
             // Without room there are requests that are never answered, and copies that are never whole.
             if self.work.large {
                 self.after(wait, Ev::ClientNext(c));
-                self.delete_for_room(c);
+                self.delete_for_space(c);
             }
             return;
         }
         self.after(wait, Ev::ClientNext(c));
-        if self.work.rng.chance(300) && self.delete_for_room(c) {
+        if self.work.rng.chance(300) && self.delete_for_space(c) {
             return;
         }
         if self.clients[c].ops.len() >= self.work.depth {
@@ -98,12 +98,12 @@ impl World {
                 1 | 2 => OsdFlags::BALANCE_READS,
                 _ => OsdFlags(0),
             };
-            return self.ask_read(c, pool, name, snap, range, any);
+            return self.submit_read(c, pool, name, snap, range, any);
         }
         if self.oracle.writes_open(&name) >= WRITES_OPEN_MAX || self.work.coming.is_some() {
             return;
         }
-        self.ask_write(c, pool, name);
+        self.submit_write(c, pool, name);
     }
 
     /// A client whose requests hang because it is cut off from some goes on to read where it still reaches
@@ -118,26 +118,33 @@ impl World {
         let Some(ua) = self.osds_of(c, pool, &name) else { return };
         let near = |o: &OsdId| self.net.reaches(me, Node::Osd(o.0 as usize));
         if ua.acting_primary.iter().any(near) {
-            self.ask_read(c, pool, name, None, (0, 0), OsdFlags(0));
+            self.submit_read(c, pool, name, None, (0, 0), OsdFlags(0));
         } else if ua.acting.iter().any(near) {
-            self.ask_read(c, pool, name, None, (0, 0), OsdFlags::LOCALIZE_READS);
+            self.submit_read(c, pool, name, None, (0, 0), OsdFlags::LOCALIZE_READS);
         }
     }
 
-    fn ask_write(&mut self, c: usize, pool: PoolId, name: String) {
-        let ask = self.work.ask();
+    fn submit_write(&mut self, c: usize, pool: PoolId, name: String) {
+        let request_id = self.work.next_request_id();
         let size = self.oracle.size_max(&name);
-        let mut acts = self.work.acts(ask, size);
+        let mut acts = self.work.acts(request_id, size);
         if self.work.rng.chance(30)
             && let Some(v) = self.oracle.some_xattr(&name, b"v")
         {
             acts.insert(0, Act::CmpXattr(Bytes::from_static(b"v"), v));
         }
         let req = WriteReq { acts, snap_seq: self.work.snap_seq, snaps: self.work.snaps.clone() };
-        self.ask_change(c, pool, name, ask, req);
+        self.submit_change(c, pool, name, request_id, req);
     }
     /// Sends a change to an object. `ask` is its number.
-    pub(crate) fn ask_change(&mut self, c: usize, pool: PoolId, name: String, ask: u64, req: WriteReq) {
+    pub(crate) fn submit_change(
+        &mut self,
+        c: usize,
+        pool: PoolId,
+        name: String,
+        request_id: u64,
+        req: WriteReq,
+    ) {
         let ops = encode_acts(&req.acts);
         let snapc =
             SnapContext { seq: SnapId(req.snap_seq), snaps: req.snaps.iter().copied().map(SnapId).collect() };
@@ -145,14 +152,14 @@ impl World {
         let deletes = matches!(ops[..], [OsdOp { code: OpCode::DELETE, .. }]);
         let force = if deletes { OsdFlags::FULL_FORCE } else { OsdFlags(0) };
         let object = Object::new(pool, name.clone());
-        let asked = Ask { snapc, ..Ask::new(object, OsdFlags::WRITE | force, ops) };
-        self.oracle.ask_write(&name, ask, Rc::new(req));
-        let op = Op { ask, pool, name, write: true, snap: None, range: (0, 0), since: self.now };
-        self.client_ask(c, op, asked);
+        let request = Ask { snapc, ..Ask::new(object, OsdFlags::WRITE | force, ops) };
+        self.oracle.begin_write(&name, request_id, Rc::new(req));
+        let op = Op { request_id, pool, name, write: true, snap: None, range: (0, 0), since: self.now };
+        self.client_submit(c, op, request);
     }
 
     /// Reads an object whole (or a range of its data) with its xattrs and omap.
-    pub fn ask_read(
+    pub fn submit_read(
         &mut self,
         c: usize,
         pool: PoolId,
@@ -161,15 +168,15 @@ impl World {
         range: (u64, u64),
         any: OsdFlags,
     ) {
-        let ask = self.work.ask();
-        self.oracle.ask_read(&name, ask, snap);
+        let request = self.work.next_request_id();
+        self.oracle.begin_read(&name, request, snap);
         let object = Object::new(pool, name.clone());
-        let asked = Ask {
+        let rados_request = Ask {
             snap: snap.map_or(SnapId::HEAD, SnapId),
             ..Ask::new(object, OsdFlags::READ | any, read_ops(range))
         };
-        let op = Op { ask, pool, name, write: false, snap, range, since: self.now };
-        self.client_ask(c, op, asked);
+        let op = Op { request_id: request, pool, name, write: false, snap, range, since: self.now };
+        self.client_submit(c, op, rados_request);
     }
 
     fn snap_next(&mut self, c: usize) {
@@ -189,11 +196,11 @@ impl World {
         }
     }
 
-    pub(crate) fn snap_answered(&mut self, c: usize, asked: &MPoolOp, m: &MPoolOpReply) {
+    pub(crate) fn snap_answered(&mut self, c: usize, request: &MPoolOp, m: &MPoolOpReply) {
         if m.reply_code != 0 {
-            return self.fail(format!("client {c}: pool op {:#x} answered {}", asked.op, m.reply_code));
+            return self.fail(format!("client {c}: pool op {:#x} answered {}", request.op, m.reply_code));
         }
-        if asked.op == SNAP_CREATE {
+        if request.op == SNAP_CREATE {
             let id = m.response_data.as_ref().and_then(|b| Decoder::new(b).u64().ok());
             let Some(id) = id else {
                 return self.fail(format!("client {c}: no snapshot id in the answer"));
@@ -243,14 +250,14 @@ impl World {
             }
 
             let pool = self.work.pools[n % self.work.pools.len()];
-            let ask = self.work.ask();
+            let request = self.work.next_request_id();
             let deletion = WriteReq { acts: vec![Act::Delete], snap_seq: 0, snaps: Vec::new() };
-            self.ask_change(0, pool, format!("thin{n}"), ask, deletion);
+            self.submit_change(0, pool, format!("thin{n}"), request, deletion);
         }
     }
 
     /// Deletes an object when the pools are full; true when there was one to delete.
-    pub(crate) fn delete_for_room(&mut self, c: usize) -> bool {
+    pub(crate) fn delete_for_space(&mut self, c: usize) -> bool {
         let (pool, name) = self.work.object();
         // Once all is healed there must be room for backfill, too.
         let limit =
@@ -260,8 +267,14 @@ impl World {
             return false;
         }
         *self.stats.faults.entry("pool full").or_default() += 1;
-        let ask = self.work.ask();
-        self.ask_change(c, pool, name, ask, WriteReq { acts: vec![Act::Delete], snap_seq: 0, snaps: vec![] });
+        let request = self.work.next_request_id();
+        self.submit_change(
+            c,
+            pool,
+            name,
+            request,
+            WriteReq { acts: vec![Act::Delete], snap_seq: 0, snaps: vec![] },
+        );
         true
     }
 }

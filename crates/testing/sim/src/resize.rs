@@ -6,10 +6,10 @@ use crate::net::Node;
 use crate::osd::OsdRun;
 use crate::redundancy::Redundancy;
 use crate::world::{Ev, Inject, Options, World};
-use dice::Dice;
 use objstore::{CollId, ObjectStore};
 use osd_core::superblock::full_map_oid;
 use osd_ops::snap::SnapMapper;
+use rng::Rng;
 use std::collections::BTreeMap;
 use types::osdmap::OsdMap;
 use types::{HObject, PgId, PoolId, SpgId};
@@ -19,7 +19,7 @@ const EPOCHS_KEPT: usize = 500;
 
 /// The operator's plans for `pg_num`.
 pub struct Resizer {
-    rng: Dice,
+    rng: Rng,
     enabled: bool,
     /// The run ends with [`World::long_absence`].
     absence: bool,
@@ -32,7 +32,7 @@ pub struct Resizer {
 impl Resizer {
     /// Resizes in a third of the runs with all kinds of faults, or when asked to.
     pub fn new(seed: u64, opts: &Options) -> Resizer {
-        let mut rng = Dice::stream(seed, 50);
+        let mut rng = Rng::stream(seed, 50);
         let needed = matches!(
             opts.inject,
             Some(
@@ -46,7 +46,7 @@ impl Resizer {
         // A disk of a few MiB has no room for the many maps of a resize.
         let enabled = ((drawn || needed) && !crate::tight::is_tight(seed)) || opts.resize;
         let gap = (enabled && rng.chance(20)) || opts.long_absence;
-        let absence = gap || (enabled && Dice::stream(seed, 51).chance(200));
+        let absence = gap || (enabled && Rng::stream(seed, 51).chance(200));
         Resizer { enabled, absence, gap, rng, pg_nums: BTreeMap::new() }
     }
 }

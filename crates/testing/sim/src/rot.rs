@@ -9,11 +9,11 @@ use crate::model::{Act, WriteReq};
 use crate::nemesis::Kind;
 use crate::world::World;
 use bytes::Bytes;
-use dice::Dice;
 use levels::StorageLevel;
 use messages::OsdFlags;
 use objstore::{CollId, ObjectStore, UNIT_BYTES};
 use pg::state;
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use store_core::{ReadDevice, resolve};
 use types::{HObject, ObjectLocator, PgId, PoolId, SnapId, SpgId};
@@ -34,7 +34,7 @@ struct BadPage {
 
 /// The damage of a run.
 pub struct Rot {
-    rng: Dice,
+    rng: Rng,
     /// By object: the OSDs where it has ever rotted.
     copies: BTreeMap<String, BTreeSet<i32>>,
     pages: Vec<BadPage>,
@@ -43,7 +43,7 @@ pub struct Rot {
 impl Rot {
     /// None yet.
     pub fn new(seed: u64) -> Rot {
-        Rot { rng: Dice::stream(seed, 31), copies: BTreeMap::new(), pages: Vec::new() }
+        Rot { rng: Rng::stream(seed, 31), copies: BTreeMap::new(), pages: Vec::new() }
     }
     /// True once a bit has flipped.
     pub fn has_struck(&self) -> bool {
@@ -71,11 +71,11 @@ impl World {
 
     pub(crate) fn write_cold_objects(&mut self) {
         for n in (0..COLD_OBJECTS).filter(|_| self.rots()).collect::<Vec<_>>() {
-            let ((pool, name), ask) = (self.cold_object(n), self.work.ask());
+            let ((pool, name), request_id) = (self.cold_object(n), self.work.next_request_id());
             let mut data = vec![0; self.rot.rng.range(5_000, 70_000) as usize];
             self.rot.rng.fill(&mut data);
             let write = WriteReq { acts: vec![Act::WriteFull(data.into())], snap_seq: 0, snaps: Vec::new() };
-            self.ask_change(0, pool, name, ask, write);
+            self.submit_change(0, pool, name, request_id, write);
         }
     }
 
@@ -90,8 +90,8 @@ impl World {
             let (pool, name) = if is_calm && n > 0 { self.work.object() } else { self.cold_object(n) };
             let Some(pgid) = self.rot_object(pool, &name) else { continue };
             match self.rot.rng.below(5) {
-                0 => self.ask_read(0, pool, name, None, (0, 0), OsdFlags(0)),
-                1 => self.ask_read(0, pool, name, None, (0, 0), OsdFlags::BALANCE_READS),
+                0 => self.submit_read(0, pool, name, None, (0, 0), OsdFlags(0)),
+                1 => self.submit_read(0, pool, name, None, (0, 0), OsdFlags::BALANCE_READS),
                 2 => self.command(format!(r#"{{"prefix":"pg deep-scrub","pgid":"{pgid}"}}"#)),
                 3 => self.command(format!(r#"{{"prefix":"pg repair","pgid":"{pgid}"}}"#)),
                 _ => {}
@@ -139,11 +139,12 @@ impl World {
 
     fn flip(&mut self, osd: usize, object: (CollId, HObject), name: &str, in_data: bool) {
         let node = &self.osds[osd];
-        let Some(Ok(place)) = node.run.as_ref().map(|run| run.store.store.locate(object.0, &object.1)) else {
+        let Some(Ok(location)) = node.run.as_ref().map(|run| run.store.store.locate(object.0, &object.1))
+        else {
             return;
         };
-        let unit = match place.index[..] {
-            _ if in_data && !place.data.is_empty() => *self.rot.rng.pick(&place.data),
+        let unit = match location.index[..] {
+            _ if in_data && !location.data.is_empty() => *self.rot.rng.pick(&location.data),
             [first, second] if !in_data => [first, second][osd % 2],
             _ => return,
         };
@@ -174,9 +175,9 @@ impl World {
         let unhealed = |w: &World| {
             let is_bad = |page: &&BadPage| {
                 let store = w.osds[page.osd].run.as_ref().map(|run| &run.store.store);
-                let place = store.filter(|store| store.collections().contains(&page.object.0));
-                let place = place.and_then(|store| store.locate(page.object.0, &page.object.1).ok());
-                place.is_some_and(|place| place.index.contains(&page.offset))
+                let location = store.filter(|store| store.collections().contains(&page.object.0));
+                let location = location.and_then(|store| store.locate(page.object.0, &page.object.1).ok());
+                location.is_some_and(|location| location.index.contains(&page.offset))
                     && w.unit_bytes(page.osd, page.offset) == page.bytes
             };
             w.rot.pages.iter().find(is_bad).map(|page| (page.osd, page.offset))

@@ -130,7 +130,7 @@ impl World {
         let deadline = self.now + SETUP;
         let ready = |w: &mut World| {
             w.mon.commands.is_empty()
-                && w.mon.asked.is_none()
+                && w.mon.pending_command.is_none()
                 && w.clients.iter().all(|c| c.core.map().pools.len() as u64 == pools)
                 && w.is_settled()
         };
@@ -145,7 +145,7 @@ impl World {
     /// the disk.
     fn is_settled(&mut self) -> bool {
         let Some(newest) = self.mon.core.as_ref().map(|c| c.osdmap().epoch) else { return false };
-        if self.mon.asked.is_some() || !self.mon.commands.is_empty() || !self.is_resized() {
+        if self.mon.pending_command.is_some() || !self.mon.commands.is_empty() || !self.is_resized() {
             return false;
         }
         for o in &self.osds {
@@ -217,7 +217,7 @@ impl World {
             out +=
                 &format!("pool {id}: pg_num {now}, pending {pending}, pgp_num {placed}, target {target}\n");
         }
-        if let Some(a) = &self.mon.asked {
+        if let Some(a) = &self.mon.pending_command {
             out += &format!("operator's command is not answered: {}\n", a.1);
         }
         for (i, o) in self.osds.iter().enumerate() {
@@ -239,9 +239,10 @@ impl World {
         }
         for (c, cl) in self.clients.iter().enumerate() {
             let epoch = cl.core.map().epoch;
-            for (ask, op) in &cl.ops {
+            for (request_id, op) in &cl.ops {
                 let since = op.since as f64 / 1e9;
-                out += &format!("client {c} e{epoch}: request {ask} on {} since {since:.3} s\n", op.name);
+                out +=
+                    &format!("client {c} e{epoch}: request {request_id} on {} since {since:.3} s\n", op.name);
             }
             for r in cl.core.requests() {
                 out += &format!("client {c}: {r}\n");
@@ -309,7 +310,7 @@ impl World {
                 n += 1;
                 // From the copies in turn, as far as these may answer.
                 let any = if n % 2 == 0 { OsdFlags::BALANCE_READS } else { OsdFlags(0) };
-                self.ask_read(c, pool, format!("o{o}"), *snap, (0, 0), any);
+                self.submit_read(c, pool, format!("o{o}"), *snap, (0, 0), any);
             }
         }
         let deadline = self.now + 60 * SEC;

@@ -3,15 +3,15 @@
 
 use crate::clock::SEC;
 use crate::world::World;
-use dice::Dice;
 use pg::{ScrubConfig, state};
+use rng::Rng;
 
 /// How long the last repair of all PGs may take.
 const REPAIRING: u64 = 120 * SEC;
 
 /// The OSDs' options. In a third of the runs, PGs are scrubbed every few seconds.
 pub fn config(seed: u64) -> ScrubConfig {
-    let mut rng = Dice::stream(seed, 30);
+    let mut rng = Rng::stream(seed, 30);
     ScrubConfig {
         min_interval: *rng.pick(&[6.0, 86_400.0, 86_400.0]),
         deep_randomize_ratio: 0.5,

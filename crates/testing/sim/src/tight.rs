@@ -2,20 +2,20 @@
 //! back, as librados does, and delete objects in spite of that. In the end everything must be answered, so
 //! deletion must always help.
 
-use dice::Dice;
+use rng::Rng;
 
 /// The usual size: more than a run writes.
 const ROOMY_BYTES: u64 = 256 << 20;
 
 /// True when the disks of this seed are small.
 pub fn is_tight(seed: u64) -> bool {
-    Dice::stream(seed, 9).chance(100)
+    Rng::stream(seed, 9).chance(100)
 }
 /// Size of an OSD's disk. On the smallest, logs and maps must give way.
 pub fn disk_bytes(seed: u64, osd: usize) -> u64 {
     if !is_tight(seed) {
         return ROOMY_BYTES;
     }
-    let mut rng = Dice::stream(seed, 10 + osd as u64);
+    let mut rng = Rng::stream(seed, 10 + osd as u64);
     *rng.pick(&[14, 15, 16, 17, 21]) << 19
 }

@@ -48,10 +48,10 @@ impl World {
         if !self.upgrade.enabled {
             return;
         }
-        let wanted = if self.upgrade.finalized { StorageLevel::NEWEST } else { StorageLevel::V1 };
+        let expected = if self.upgrade.finalized { StorageLevel::NEWEST } else { StorageLevel::V1 };
         for i in 0..self.osds.len() {
-            if self.osds[i].run.as_ref().is_some_and(|run| run.store.level() != wanted) {
-                return self.fail(format!("the store of osd.{i} is not at level {wanted}"));
+            if self.osds[i].run.as_ref().is_some_and(|run| run.store.level() != expected) {
+                return self.fail(format!("the store of osd.{i} is not at level {expected}"));
             }
             let faults =
                 store_core::fsck(Box::new(self.osds[i].dev.clone()), store_config(), false, &mut |_| {});

@@ -4,15 +4,15 @@ use crate::clock::MS;
 use crate::model::Act;
 use crate::tight::is_tight;
 use bytes::Bytes;
-use dice::Dice;
+use rng::Rng;
 use types::PoolId;
 
 /// Objects stay below this.
 const SIZE_MAX: usize = 48 << 10;
 /// The load's state.
 pub struct Workload {
-    pub(crate) rng: Dice,
-    next_ask: u64,
+    pub(crate) rng: Rng,
+    next_id: u64,
     /// Objects in use.
     pub objects: u64,
     /// Requests that one client keeps open.
@@ -40,10 +40,10 @@ pub struct Workload {
 impl Workload {
     /// Drawn from the seed.
     pub fn new(seed: u64, is_erasure: bool) -> Workload {
-        let mut rng = Dice::stream(seed, 3);
+        let mut rng = Rng::stream(seed, 3);
         let large = is_tight(seed);
         Workload {
-            next_ask: 0,
+            next_id: 0,
             objects: rng.range(8, 40) + if large { 24 } else { 0 },
             large,
             is_erasure,
@@ -61,13 +61,13 @@ impl Workload {
         }
     }
     /// A name for a request.
-    pub fn ask(&mut self) -> u64 {
-        self.next_ask += 1;
-        self.next_ask
+    pub fn next_request_id(&mut self) -> u64 {
+        self.next_id += 1;
+        self.next_id
     }
     fn bytes(&mut self, len: usize) -> Bytes {
         let mut v = Vec::with_capacity(len + 8);
-        let tag = self.rng.roll();
+        let tag = self.rng.next_u64();
         let mut i = 0u64;
         while v.len() < len {
             v.extend_from_slice(&(tag.wrapping_add(i)).to_le_bytes());

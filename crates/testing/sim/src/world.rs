@@ -13,8 +13,8 @@ use crate::osd::OsdNode;
 use crate::redundancy::Redundancy;
 use crate::trace::Trace;
 use crate::workload::Workload;
-use dice::Dice;
 use objstore::CommitToken;
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use testkit::Agenda;
@@ -204,7 +204,7 @@ pub struct World {
     /// Nanoseconds since the start.
     pub now: u64,
     /// Dice for everything but the faults and the workload.
-    pub rng: Dice,
+    pub rng: Rng,
     agenda: Agenda<Ev>,
     /// What happened.
     pub trace: Trace,
@@ -241,7 +241,7 @@ pub struct World {
 impl World {
     /// A cluster that has not started, drawn from the seed.
     pub fn new(seed: u64, opts: Options) -> World {
-        let mut rng = Dice::stream(seed, 1);
+        let mut rng = Rng::stream(seed, 1);
         let nemesis = Nemesis::new(seed, opts.healthy, opts.only);
         let mut net = Net::default();
         net.delay = *rng.pick(&[(30 * US, 100 * US), (50 * US, 500 * US), (200 * US, 3 * MS)]);
@@ -296,7 +296,7 @@ impl World {
     }
     /// Lets `ev` happen after a while.
     pub fn after(&mut self, wait: u64, ev: Ev) {
-        self.agenda.add_with_tie(self.now + wait, self.rng.roll(), ev);
+        self.agenda.add_with_tie(self.now + wait, self.rng.next_u64(), ev);
     }
     /// The first violation counts.
     pub fn fail(&mut self, what: String) {
@@ -305,13 +305,13 @@ impl World {
     }
     /// Runs until `until` answers true or `deadline`; false when the deadline came first.
     pub fn run_until(&mut self, deadline: u64, mut until: impl FnMut(&mut World) -> bool) -> bool {
-        let mut looked = self.now;
+        let mut checked_at = self.now;
         loop {
             if self.violation.is_some() {
                 return false;
             }
-            if self.now >= looked + 100 * MS {
-                looked = self.now;
+            if self.now >= checked_at + 100 * MS {
+                checked_at = self.now;
                 if until(self) {
                     return true;
                 }

@@ -1,6 +1,6 @@
 //! What simulations share: [`Agenda`], the events to come in the order of their time.
 //!
-//! Ring 4, for tests only. The numbers that they draw come from `dice`. Worlds, networks and disks stay with
+//! Ring 4, for tests only. The numbers that they draw come from `rng`. Worlds, networks and disks stay with
 //! the simulation that they belong to: `sim` has sessions that keep their order, `quorum` has packets that
 //! get lost and doubled, `pg` has no time at all.
 

@@ -60,11 +60,11 @@ fn exchange(path: &str, command: &str) -> Result<Vec<u8>, String> {
     talk().map_err(|e| io_text(&e))
 }
 
-fn ask(path: &str, words: &[String], format: Option<&str>) -> Result<Vec<u8>, AsokError> {
+fn send_command(path: &str, words: &[String], format: Option<&str>) -> Result<Vec<u8>, AsokError> {
     let described =
         exchange(path, r#"{"prefix": "get_command_descriptions"}"#).map_err(AsokError::NoDescriptions)?;
     let found = matcher::find(&sigs::parse(&described)?, words);
-    found.said.iter().for_each(|line| runtime::say::aside(line));
+    found.warnings.iter().for_each(|line| runtime::say::aside(line));
     let mut command = found.command.ok_or(AsokError::Invalid)?;
     if let Some(f) = format {
         command.insert("format".into(), json!(f));
@@ -100,7 +100,7 @@ pub fn run(globals: &Globals, words: &[String]) -> Option<i32> {
         runtime::say::aside(&format!("admin_socket: {e}"));
         return Some(EINVAL);
     }
-    match ask(&path, words, globals.format.as_deref()) {
+    match send_command(&path, words, globals.format.as_deref()) {
         Ok(out) => Some(super::write_out(&out)),
         Err(e) => {
             runtime::say::aside(&format!("admin_socket: {e}"));

@@ -178,7 +178,7 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
         vec![target]
     };
     let many = targets.len() > 1;
-    let mut exit = 0;
+    let mut exit_code = 0;
     let mut has_output = false;
     for target in &targets {
         let answer = match one(&session, globals, target, &words, &input).await? {
@@ -191,13 +191,13 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
             String::new()
         };
         has_output |= !answer.outbl.is_empty();
-        exit = show(globals, &answer, &prefix, &mut out_file)?.unwrap_or(exit);
+        exit_code = show(globals, &answer, &prefix, &mut out_file)?.unwrap_or(exit_code);
     }
     // A command that failed leaves the file as it was.
-    if let Some(file) = out_file.filter(|_| exit == 0 || has_output) {
+    if let Some(file) = out_file.filter(|_| exit_code == 0 || has_output) {
         file.finish()?;
     }
-    Ok(exit)
+    Ok(exit_code)
 }
 
 fn drop_dashes(words: &mut Vec<String>) {
@@ -370,7 +370,7 @@ async fn one(
         write_out(commands.iter().map(|c| c.usage() + "\n").collect::<String>().as_bytes());
     }
     let found = matcher::find(&commands, words);
-    found.said.iter().for_each(|line| aside(line));
+    found.warnings.iter().for_each(|line| aside(line));
     let Some(mut command) = found.command else { return Ok(local(EINVAL, "invalid command")) };
     if let Some(f) = &globals.format {
         command.insert("format".into(), json!(f));

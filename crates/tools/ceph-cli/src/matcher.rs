@@ -26,7 +26,7 @@ pub struct Found {
     /// The command as JSON; `None` when the words are no command.
     pub command: Option<Map<String, Value>>,
     /// For stderr.
-    pub said: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// How many of a signature's required parts the words fill. `partial`: of the last word, its beginning will
@@ -34,13 +34,13 @@ pub struct Found {
 fn count_matches(words: &[String], sig: &[Desc], partial: bool) -> usize {
     let (mut at, mut count) = (0, 0);
     for desc in sig {
-        let mut seen = 0;
-        while desc.times.is_none_or(|n| seen < n) {
+        let mut matched = 0;
+        while desc.times.is_none_or(|n| matched < n) {
             let Some(word) = words.get(at) else { return count };
             let last = at + 1 == words.len();
             if desc.values(word, false, partial && last).is_ok() {
                 at += 1;
-                seen += 1;
+                matched += 1;
             } else if desc.req {
                 return count;
             } else {
@@ -92,12 +92,12 @@ fn named<'s>(
 }
 
 /// Too few words for a required parameter.
-fn missing(desc: &Desc, seen: usize) -> Option<ArgError> {
-    let saw = |want: String| ArgError::Value(format!("saw {seen} of {}, expected {want}", desc.described()));
+fn missing(desc: &Desc, count: usize) -> Option<ArgError> {
+    let saw = |want: String| ArgError::Value(format!("saw {count} of {}, expected {want}", desc.described()));
     match desc.times {
-        None if seen < 1 => Some(saw("at least 1".into())),
+        None if count < 1 => Some(saw("at least 1".into())),
         None => None,
-        Some(1) if seen == 0 => Some(ArgError::Missing(desc.described())),
+        Some(1) if count == 0 => Some(ArgError::Missing(desc.described())),
         Some(n) => Some(saw(n.to_string())),
     }
 }
@@ -107,7 +107,7 @@ fn check(
     words: &[String],
     sig: &[Desc],
     partial: bool,
-    said: &mut Vec<String>,
+    warnings: &mut Vec<String>,
 ) -> Result<Map<String, Value>, ArgError> {
     let mut rest: VecDeque<String> = words.iter().cloned().collect();
     let by_name = sig.iter().filter(|d| !d.is_prefix()).map(|d| (d.name.as_str(), d)).collect();
@@ -116,13 +116,13 @@ fn check(
     let mut out = Map::new();
     let (mut count, mut put_back) = (0, None);
     for desc in sig {
-        let mut seen = 0;
-        while desc.times.is_none_or(|n| seen < n) {
+        let mut matched = 0;
+        while desc.times.is_none_or(|n| matched < n) {
             let Some(word) = rest.pop_front() else {
                 if !desc.req || out.contains_key(&desc.name) {
                     break;
                 }
-                match missing(desc, seen) {
+                match missing(desc, matched) {
                     Some(_) if partial => return Ok(out),
                     Some(e) => return Err(e),
                     None => break,
@@ -130,7 +130,7 @@ fn check(
             };
             if let Some((named, value)) = named(&word, &mut rest, &by_name) {
                 store(named, named.values(&value, true, false)?, &mut out);
-                seen += usize::from(std::ptr::eq(named, desc));
+                matched += usize::from(std::ptr::eq(named, desc));
                 count += 1;
                 continue;
             }
@@ -145,7 +145,7 @@ fn check(
             match desc.values(&word, false, false) {
                 Ok(found) => {
                     store(desc, found, &mut out);
-                    (seen, count, put_back) = (seen + 1, count + 1, None);
+                    (matched, count, put_back) = (matched + 1, count + 1, None);
                 }
                 Err(e) if !desc.req => {
                     put_back = Some((word.clone(), e));
@@ -162,7 +162,7 @@ fn check(
     }
     if !rest.is_empty() && !partial {
         if let Some((word, e)) = put_back {
-            said.push(format!("{word} not valid:  {e}"));
+            warnings.push(format!("{word} not valid:  {e}"));
         }
         return Err(ArgError::Value(format!("unused arguments: {}", values::list(rest.make_contiguous()))));
     }
@@ -190,10 +190,10 @@ pub fn find(commands: &[Command], words: &[String]) -> Found {
     }
     let mut by_length = best.clone();
     by_length.sort_by_key(|c| c.sig.iter().filter(|d| d.req).count());
-    let mut said = Vec::new();
+    let mut warnings = Vec::new();
     let mut bad = None;
     for c in by_length {
-        match check(words, &c.sig, false, &mut said) {
+        match check(words, &c.sig, false, &mut warnings) {
             Ok(mut command) => {
                 if c.has(flags::MGR) {
                     command.insert("target".into(), json!(["mon-mgr", ""]));
@@ -201,7 +201,7 @@ pub fn find(commands: &[Command], words: &[String]) -> Found {
                 if c.has(flags::POLL) {
                     command.insert("poll".into(), json!(true));
                 }
-                return Found { command: Some(command), said };
+                return Found { command: Some(command), warnings };
             }
             Err(ArgError::Prefix(_) | ArgError::TooFew) => {}
             Err(e @ ArgError::Missing(_)) => {
@@ -217,15 +217,15 @@ pub fn find(commands: &[Command], words: &[String]) -> Found {
         }
     }
     if let Some((c, e)) = bad {
-        said.push(format!("Invalid command: {e}"));
-        said.push(format!("{} :  {}", c.usage(), c.help));
+        warnings.push(format!("Invalid command: {e}"));
+        warnings.push(format!("{} :  {}", c.usage(), c.help));
     } else {
         best.retain(|c| !c.has(flags::DEPRECATED | flags::HIDDEN));
         best.truncate(CLOSEST_MAX);
-        said.push(format!("no valid command found; {} closest matches:", best.len()));
-        said.extend(best.iter().map(|c| c.usage()));
+        warnings.push(format!("no valid command found; {} closest matches:", best.len()));
+        warnings.extend(best.iter().map(|c| c.usage()));
     }
-    Found { command: None, said }
+    Found { command: None, warnings }
 }
 
 /// Whom a command line is for.

@@ -4,7 +4,7 @@
 use super::matcher::Target;
 use bytes::Bytes;
 use monc::conf::ConfError;
-use monc::{Answer, CommanderError, Login, Request, Teller, failed};
+use monc::{Answer, CommanderError, Login, Request, TellClient, failed};
 use rados::Conf;
 use serde_json::{Map, Value, json};
 use std::rc::Rc;
@@ -47,7 +47,7 @@ impl From<ConfError> for OpenError {
 /// See the module's documentation.
 pub struct Session {
     /// The way to the monitors and to each daemon.
-    pub daemons: Teller,
+    pub daemons: TellClient,
     /// `rados_mon_op_timeout`: for commands to monitors, managers and MDSs.
     mon_timeout: Option<Duration>,
     /// `rados_osd_op_timeout`: for commands to OSDs and PGs.
@@ -69,7 +69,7 @@ impl Session {
         (login.key, missing_keyring) = conf.login_key().map_err(unusable)?;
         login.services.extend((kind == "mds").then_some(EntityType::MDS));
         login.timeout = timeout_secs.map_or(login.timeout, Duration::from_secs);
-        let daemons = Teller::login(login, Rc::new(runtime::System)).await;
+        let daemons = TellClient::login(login, Rc::new(runtime::System)).await;
         let daemons = daemons.map_err(|e| match (e, missing_keyring) {
             (CommanderError::Denied, Some(cause)) => unusable(cause),
             (CommanderError::Denied, None) => {
@@ -132,7 +132,7 @@ impl Session {
     pub async fn this_monitor(&self, command: Value) -> Answer {
         let answer = async {
             let fsid = self.daemons.fsid().await;
-            self.daemons.monitors.ask(Request::tell(fsid, command.to_string(), Bytes::new())).await
+            self.daemons.monitors.send(Request::tell(fsid, command.to_string(), Bytes::new())).await
         };
         within(self.mon_timeout, answer).await
     }

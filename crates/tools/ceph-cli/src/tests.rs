@@ -42,12 +42,12 @@ fn every_line_becomes_what_stock_makes_of_it() {
     for case in lines.chunks(3) {
         let words: Vec<String> = serde_json::from_str(case[0]).unwrap();
         let want: Value = serde_json::from_str(case[1]).unwrap();
-        let said: String = serde_json::from_str(case[2]).unwrap();
+        let expected_stderr: String = serde_json::from_str(case[2]).unwrap();
         let found = matcher::find(&commands, &words);
         let got = Value::Object(found.command.unwrap_or_default());
-        let lines: String = found.said.iter().map(|l| l.clone() + "\n").collect();
-        if !same(&got, &want) || lines != said {
-            wrong.push(format!("{}\n  stock: {want} {said:?}\n  ours:  {got} {lines:?}", case[0]));
+        let lines: String = found.warnings.iter().map(|l| l.clone() + "\n").collect();
+        if !same(&got, &want) || lines != expected_stderr {
+            wrong.push(format!("{}\n  stock: {want} {expected_stderr:?}\n  ours:  {got} {lines:?}", case[0]));
         }
         tried += 1;
     }

@@ -56,7 +56,7 @@ impl Conf {
             return;
         }
         let new = format!("{key} = {value}");
-        let (mut kept, mut old_place, mut end) = (Vec::new(), None, None);
+        let (mut kept, mut old_position, mut end) = (Vec::new(), None, None);
         let (mut is_global, mut is_old, mut goes_on) = (true, false, false);
         let text = self.text.replace("\r\n", "\n").replace('\r', "\n");
         for line in text.lines() {
@@ -68,7 +68,7 @@ impl Conf {
             }
             goes_on = line.ends_with('\\') && !line.trim_start().starts_with(['#', ';']);
             if is_old {
-                old_place = Some(kept.len());
+                old_position = Some(kept.len());
                 continue;
             }
             kept.push(line);
@@ -76,7 +76,7 @@ impl Conf {
                 end = Some(kept.len());
             }
         }
-        match old_place.or(end) {
+        match old_position.or(end) {
             Some(at) => kept.insert(at, &new),
             None => kept.extend(["[global]", &new]),
         }

@@ -30,11 +30,11 @@ pub fn advice(report: &CpuReport, is_in_file: bool) -> Vec<(bool, String)> {
             false => format!("guests on {hosts} get their host's CPU model, which a later host may lack"),
         };
         // No guest moves live between vendors, so each needs its own model.
-        let (place, prefix) = match report.proposals.len() {
+        let (location, prefix) = match report.proposals.len() {
             1 => ("at the top of the file", ""),
             _ => ("for an aggregate of these hosts", "libvirt:"),
         };
-        lines.push((*hosts_differ, format!("{why}. The best model that all have, {place}:")));
+        lines.push((*hosts_differ, format!("{why}. The best model that all have, {location}:")));
         let values = CPU_KEYS.into_iter().zip(choice.values()).filter(|(_, value)| !value.is_empty());
         lines.extend(values.map(|(key, value)| (*hosts_differ, format!("  {prefix}{key} = \"{value}\""))));
     }

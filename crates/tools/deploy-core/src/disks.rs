@@ -174,7 +174,8 @@ pub struct Record {
     /// Its store is whole. Until then it has never run, and its places may be written again.
     pub is_ready: bool,
     /// The names that the operator gave. They may mean other disks after a boot.
-    pub asked: Disks,
+    #[serde(rename = "asked")]
+    pub requested: Disks,
     /// Its share of the data's disk, counted from 0.
     #[serde(default)]
     pub share: u32,

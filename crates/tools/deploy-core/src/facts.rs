@@ -3,7 +3,7 @@
 use crate::conf::Conf;
 use crate::disks::Record;
 use crate::failure::Failure;
-use crate::places::Place;
+use crate::path_info::PathInfo;
 use crate::step::Daemon;
 use crate::target::is_word;
 use core::net::IpAddr;
@@ -86,7 +86,8 @@ pub struct Host {
     /// OSDs with a disk that is missing.
     pub lost: BTreeSet<u32>,
     /// The paths that were asked for.
-    pub places: Vec<Place>,
+    #[serde(rename = "places")]
+    pub paths: Vec<PathInfo>,
     /// The cluster, if this host has a monitor in the quorum.
     pub cluster: Option<Cluster>,
 }
@@ -98,9 +99,9 @@ impl Host {
     }
 
     /// The findings at a path that was asked for.
-    pub fn place(&self, path: &str) -> Place {
-        let found = self.places.iter().find(|p| p.path == path).cloned();
-        found.unwrap_or_else(|| Place { path: path.into(), ..Place::default() })
+    pub fn path_info(&self, path: &str) -> PathInfo {
+        let found = self.paths.iter().find(|p| p.path == path).cloned();
+        found.unwrap_or_else(|| PathInfo { path: path.into(), ..PathInfo::default() })
     }
 
     /// Refuses names that would be more than a name in `ceph.conf`, a path or a command on another host.

@@ -34,7 +34,7 @@ pub const CLOUDS: &str = "clouds.yaml";
 
 /// The keyring by which a host takes orders for its disks.
 pub fn disk_keyring(host: &str) -> String {
-    keyring(&steward_core::disk_orders::host_user(host).0)
+    keyring(&steward_core::disk_jobs::host_user(host).0)
 }
 
 /// The key of a backend's user, without `client.`.

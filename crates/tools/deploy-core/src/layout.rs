@@ -3,7 +3,7 @@
 use crate::conf::Conf;
 use crate::disks::Disks;
 use crate::failure::Failure;
-use crate::places::{Kind, Places};
+use crate::path_info::{OsdPaths, PathKind};
 use std::ops::Range;
 
 /// The least that an OSD takes as `block.db`.
@@ -67,15 +67,15 @@ pub fn db_extent(conf: &Conf, data_mib: u64, is_encrypted: bool) -> Result<Exten
 
 impl Layout {
     /// The layout of the OSD in one share. The sizes that `ceph.conf` sets count without LUKS's header.
-    pub fn new(conf: &Conf, asked: &Disks, places: &Places, share: u32) -> Result<Layout, Failure> {
-        let header = header_mib(asked.is_encrypted);
-        let own = share_mib(places.data.bytes, asked.osds_per_device, share);
+    pub fn new(conf: &Conf, requested: &Disks, osd_paths: &OsdPaths, share: u32) -> Result<Layout, Failure> {
+        let header = header_mib(requested.is_encrypted);
+        let own = share_mib(osd_paths.data.bytes, requested.osds_per_device, share);
         let journal = conf.get("osd", "osd_journal_size").map(str::parse::<u32>).transpose();
         let journal =
             journal.map_err(|_| Failure::new("osd_journal_size is no number of MiB", Failure::AGAIN))?;
         let journal = journal.map_or(JOURNAL_MIB, u64::from) + header;
-        let db = places.db.as_ref().filter(|db| db.kind == Kind::Disk);
-        let db = db.map(|_| db_extent(conf, own.end - own.start, asked.is_encrypted)).transpose()?;
+        let db = osd_paths.db.as_ref().filter(|db| db.kind == PathKind::Disk);
+        let db = db.map(|_| db_extent(conf, own.end - own.start, requested.is_encrypted)).transpose()?;
         let anywhere = |mib| Extent { start_mib: None, mib: Some(mib) };
         let mut layout = Layout {
             home: anywhere(HOME_MIB + header),
@@ -83,18 +83,18 @@ impl Layout {
             block: Extent { start_mib: None, mib: None },
             db,
         };
-        if asked.osds_per_device == 1 {
+        if requested.osds_per_device == 1 {
             return Ok(layout);
         }
         // Each share has a fixed place, so that a successor fits between the OSDs that stay.
         layout.home.start_mib = Some(own.start);
         let mut next = own.start + HOME_MIB + header;
-        if asked.journal.is_none() {
+        if requested.journal.is_none() {
             layout.journal.start_mib = Some(next);
             next += journal;
         }
         if next + BLOCK_MIB_MIN > own.end {
-            let why = format!("a share of {} has no room beside a journal of {journal} MiB", asked.data);
+            let why = format!("a share of {} has no room beside a journal of {journal} MiB", requested.data);
             return Err(Failure::new(why, "ask for fewer OSDs, or lower osd_journal_size"));
         }
         layout.block = Extent { start_mib: Some(next), mib: Some(own.end - next) };

@@ -14,7 +14,7 @@ pub mod files;
 pub mod initial;
 pub mod layout;
 pub mod openid;
-pub mod places;
+pub mod path_info;
 mod plan;
 pub mod reserved;
 mod s3;

@@ -205,7 +205,7 @@ pub struct NewOsds {
 }
 
 #[derive(clap::Args)]
-pub struct Places {
+pub struct HostPaths {
     /// HOST:PATH
     #[arg(required = true)]
     pub places: Vec<String>,
@@ -218,7 +218,7 @@ pub enum Osd {
     /// Make OSDs
     Prepare(NewOsds),
     /// Start OSDs, now and at each boot; also one whose disks came from another host
-    Activate(Places),
+    Activate(HostPaths),
     /// Show the OSDs of hosts
     List(Hosts),
     /// Give an OSD a new disk; it keeps its number
@@ -256,11 +256,11 @@ pub enum Disk {
     /// Show disks and partitions, with the reason why each is not free
     List(Hosts),
     /// Wipe disks or partitions that are not in use: HOST:DISK... or HOST DISK...
-    Zap(Places),
+    Zap(HostPaths),
     /// The same as `osd prepare`
     Prepare(NewOsds),
     /// The same as `osd activate`
-    Activate(Places),
+    Activate(HostPaths),
 }
 
 #[derive(Subcommand)]

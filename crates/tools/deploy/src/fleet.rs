@@ -36,10 +36,10 @@ impl<'a> Fleet<'a> {
         Ok(Fleet { report, folder, user, script: link::start_script()?, links: BTreeMap::new() })
     }
 
-    fn look_at(&self, target: &Target, request: &Request) -> Result<(Link, Host), Failure> {
+    fn gather_from(&self, target: &Target, request: &Request) -> Result<(Link, Host), Failure> {
         let mut link = Link::open(target, self.user, &self.script)?;
         self.report.say(&target.name, Level::Progress, &format!("connected to host: {}", target.ssh));
-        let Reply::Seen(mut host) = link.ask(request, self.report)? else {
+        let Reply::Facts(mut host) = link.request(request, self.report)? else {
             return Err(Failure::new("it answers out of turn", Failure::AGAIN).on(&target.name));
         };
         host.check_names().map_err(|e| e.on(&target.name))?;
@@ -49,14 +49,16 @@ impl<'a> Fleet<'a> {
     }
 
     /// Connects to hosts, and asks each for its facts.
-    pub fn look(&mut self, asks: Vec<(Target, Request)>) -> Vec<(String, Result<Host, Failure>)> {
-        let seen =
-            side_by_side(asks.into_iter(), |(target, request)| (self.look_at(&target, &request), target));
+    pub fn gather(&mut self, requests: Vec<(Target, Request)>) -> Vec<(String, Result<Host, Failure>)> {
+        let responses = side_by_side(requests.into_iter(), |(target, request)| {
+            (self.gather_from(&target, &request), target)
+        });
         let mut keep = |target: Target, (link, host)| {
             self.links.insert(target.name.clone(), (target, link));
             host
         };
-        seen.into_iter()
+        responses
+            .into_iter()
             .map(|(answer, target)| (target.name.clone(), answer.map(|a| keep(target, a))))
             .collect()
     }
@@ -89,7 +91,7 @@ impl<'a> Fleet<'a> {
     fn await_boot(&mut self, name: &str) -> Result<(), Failure> {
         let ((target, _), began) = (self.links.remove(name).expect("it has taken a step"), Instant::now());
         let link = loop {
-            match self.look_at(&target, &Request::Look(None)) {
+            match self.gather_from(&target, &Request::GatherFacts(None)) {
                 Ok((link, host)) if !host.is_rebooting => break link,
                 _ if began.elapsed() < BOOT_TIMEOUT => std::thread::sleep(Duration::from_secs(1)),
                 _ => {
@@ -112,7 +114,7 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
         let text = folder.read(&name)?.with_context(|| format!("{name} has left the working folder"))?;
         files.insert(name, text);
     }
-    let Reply::Done(given) = link.ask(&Request::Take(step.clone(), files), report)? else {
+    let Reply::Done(given) = link.request(&Request::Take(step.clone(), files), report)? else {
         bail!("it answers out of turn");
     };
     // Only a cloud with TLS has them. They come first, since the other files name them.

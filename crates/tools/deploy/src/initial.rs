@@ -10,7 +10,7 @@ use cloud_api::network::networks::Network;
 use cloud_api::network::ports::Port;
 use cloud_api::network::routers::Router;
 use cloud_api::network::subnets::Subnet;
-use cloud_client::{Api, Login, RouterInterface};
+use cloud_client::{Api, Openrc, RouterInterface};
 use deploy_core::initial::Resource;
 pub use deploy_core::initial::{FirstNetworks, PUBLIC};
 use deploy_core::{Failure, files};
@@ -56,7 +56,7 @@ pub async fn flavors(api: &Api) -> anyhow::Result<()> {
 }
 
 /// Makes the networks `public` and `private`, a router between them, and the security group.
-pub async fn networks(api: &Api, wanted: &FirstNetworks) -> anyhow::Result<()> {
+pub async fn networks(api: &Api, desired: &FirstNetworks) -> anyhow::Result<()> {
     let public = json!({
         "name": PUBLIC, "router:external": true,
         "provider:network_type": "flat", "provider:physical_network": PUBLIC,
@@ -64,9 +64,9 @@ pub async fn networks(api: &Api, wanted: &FirstNetworks) -> anyhow::Result<()> {
     let public = have::<Network>(api, public).await?;
     let mut subnet = json!({
         "name": "public-subnet", "network_id": public.as_str(), "ip_version": 4,
-        "cidr": wanted.gateway.trunc(), "gateway_ip": wanted.gateway.addr(), "enable_dhcp": false,
+        "cidr": desired.gateway.trunc(), "gateway_ip": desired.gateway.addr(), "enable_dhcp": false,
     });
-    if let Some((start, end)) = wanted.floating {
+    if let Some((start, end)) = desired.floating {
         subnet["allocation_pools"] = json!([{"start": start, "end": end}]);
     }
     have::<Subnet>(api, subnet).await?;
@@ -74,7 +74,7 @@ pub async fn networks(api: &Api, wanted: &FirstNetworks) -> anyhow::Result<()> {
     let private = have::<Network>(api, json!({"name": "private"})).await?;
     let subnet = json!({
         "name": "private-subnet", "network_id": private.as_str(), "ip_version": 4,
-        "cidr": wanted.private, "dns_nameservers": wanted.dns,
+        "cidr": desired.private, "dns_nameservers": desired.dns,
     });
     let subnet = have::<Subnet>(api, subnet).await?;
 
@@ -154,10 +154,10 @@ fn read_image(path: &str) -> anyhow::Result<Vec<u8>> {
 /// Creates a resource of `[initial]`, with the working folder's login.
 pub(crate) fn create(resource: &Resource) -> anyhow::Result<()> {
     let work = async {
-        let api = Login::read(Path::new(files::OPENRC))?.open().await?;
+        let api = Openrc::read(Path::new(files::OPENRC))?.open().await?;
         match resource {
             Resource::Flavors => flavors(&api).await,
-            Resource::Networks(wanted) => networks(&api, wanted).await,
+            Resource::Networks(desired) => networks(&api, desired).await,
             Resource::Image { name, file } => image(&api, name, file, || read_image(file)).await,
         }
     };

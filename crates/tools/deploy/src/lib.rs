@@ -1,6 +1,6 @@
 //! `loligo deploy`, also called `ceph-deploy`: a cluster on several hosts, over ssh.
 //!
-//! Ring 4. `deploy-core` plans. Here are the command line (`args`, `wish`), the working folder (`folder`),
+//! Ring 4. `deploy-core` plans. Here are the command line (`args`, `plan_request`), the working folder (`folder`),
 //! one ssh session a host (`link`, `fleet`), and the other end of that session (`host`). That end is this
 //! same program, so a host needs no Python and no repository. It also makes itself a package (`package`).
 
@@ -15,6 +15,7 @@ mod host;
 pub mod initial;
 mod link;
 pub mod package;
+mod plan_request;
 mod report;
 mod run;
 mod show;
@@ -22,7 +23,6 @@ pub mod tls_command;
 mod vlans;
 pub mod volume;
 mod wire;
-mod wish;
 
 pub use args::Args;
 pub use run::main;

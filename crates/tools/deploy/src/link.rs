@@ -126,17 +126,17 @@ impl Link {
         if !matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe) {
             return error.to_string();
         }
-        let said = self.complaints.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
-        if said.trim().is_empty() { error.to_string() } else { said.trim().into() }
+        let output = self.complaints.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
+        if output.trim().is_empty() { error.to_string() } else { output.trim().into() }
     }
 
     /// Sends a request, shows the host's lines, and gives the last reply.
-    pub fn ask(&mut self, request: &Request, report: &Report) -> Result<Reply, Failure> {
+    pub fn request(&mut self, request: &Request, report: &Report) -> Result<Reply, Failure> {
         let mut talk = || {
             wire::send(&mut self.to, request)?;
             loop {
                 match wire::receive(&mut self.from)? {
-                    Reply::Said(level, text) => report.say(&self.target.name, level, &text),
+                    Reply::Log(level, text) => report.say(&self.target.name, level, &text),
                     last => return Ok(last),
                 }
             }

@@ -52,7 +52,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/share/doc/loligo/copyright", include_str!("../../../../LICENSE")),
 ];
 
-fn said_by(command: &mut Command) -> anyhow::Result<String> {
+fn output_of(command: &mut Command) -> anyhow::Result<String> {
     let out = command.output().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(out.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&out.stderr));
     Ok(String::from_utf8_lossy(&out.stdout).trim().to_owned())
@@ -90,7 +90,7 @@ pub fn build(
         }
     }
     let version = env!("CARGO_PKG_VERSION");
-    let arch = said_by(Command::new("dpkg").arg("--print-architecture"))?;
+    let arch = output_of(Command::new("dpkg").arg("--print-architecture"))?;
     let shared = FILES.iter().map(|(path, _)| *path).chain(LINKS).filter(|p| p.contains("/ceph"));
     // Debian 12 has its units in /lib, and 13 in /usr/lib. These are one folder, but dpkg compares names.
     let aliases: Vec<&str> = shared.clone().filter(|p| p.starts_with("/usr/lib/")).collect();
@@ -113,9 +113,9 @@ pub fn build(
     for (path, page) in pages {
         fs::write(inside(path)?, page)?;
     }
-    said_by(Command::new("gzip").arg("-9nr").arg(inside("/usr/share/man")?))?;
+    output_of(Command::new("gzip").arg("-9nr").arg(inside("/usr/share/man")?))?;
     let deb = out.join(format!("loligo_{version}_{arch}.deb"));
     let packing = if is_compressed { "-Zxz" } else { "-Znone" };
-    said_by(Command::new("dpkg-deb").args(["--root-owner-group", packing, "--build"]).args([&root, &deb]))?;
+    output_of(Command::new("dpkg-deb").args(["--root-owner-group", packing, "--build"]).args([&root, &deb]))?;
     Ok(deb)
 }

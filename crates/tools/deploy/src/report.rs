@@ -32,7 +32,7 @@ impl Report {
 
     /// A reader that is gone must not stop a deployment half way. So errors of writing are dropped.
     pub fn say(&self, name: &str, level: Level, text: &str) {
-        let word = match level {
+        let label = match level {
             Level::Debug => "DEBUG ",
             Level::Progress | Level::Info => "INFO  ",
             Level::Warning => "WARNING",
@@ -40,7 +40,7 @@ impl Report {
         };
         let now = runtime::System::now().to_string().replace('T', " ").replace('.', ",");
         for line in text.lines() {
-            let line = harmless(&format!("[{name}][{word}] {line}")) + "\n";
+            let line = harmless(&format!("[{name}][{label}] {line}")) + "\n";
             if level >= self.least {
                 let _ = stderr().write_all(line.as_bytes());
             }

@@ -3,14 +3,14 @@
 use crate::args::{Args, Command};
 use crate::fleet::Fleet;
 use crate::folder::Folder;
+use crate::plan_request::{self, PlanRequest, Reach, Work};
 use crate::report::{OWN, Report, harmless};
 use crate::wire::{self, Level, Request};
-use crate::wish::{self, Reach, Wish, Work};
 use crate::{host, initial};
 use anyhow::Context;
 use cephx::{AuthName, KeyType, Keyring};
 use clap::CommandFactory;
-use cloud_client::Login;
+use cloud_client::Openrc;
 use deploy_core::conf::Conf;
 use deploy_core::{Failure, Plan, Planner, Stage, Target, World, files};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub fn main(mut args: Args) -> i32 {
         Command::Install { release, .. } => names_release = !release.is_empty(),
         _ => {}
     }
-    let wish = wish::of(command)
+    let plan_request = plan_request::of(command)
         .unwrap_or_else(|e| Args::command().error(clap::error::ErrorKind::InvalidValue, e).exit());
     let least = match (args.verbose, args.quiet) {
         (true, _) => Level::Debug,
@@ -52,32 +52,38 @@ pub fn main(mut args: Args) -> i32 {
             "releases and repositories are not used: hosts get this very program",
         );
     }
-    let failures = fulfil(&args, wish, new_fsid, &report).unwrap_or_else(|e| vec![wire::failure(e)]);
+    let failures =
+        plan_and_execute(&args, plan_request, new_fsid, &report).unwrap_or_else(|e| vec![wire::failure(e)]);
     failures.iter().for_each(|failure| report.failure(failure));
     let Some(first) = failures.first() else { return 0 };
     report.say(OWN, Level::Error, &format!("RuntimeError: {}", first.why.lines().next().unwrap_or_default()));
     1
 }
 
-fn fulfil(args: &Args, wish: Wish, new_fsid: String, report: &Report) -> anyhow::Result<Vec<Failure>> {
-    let folder = Folder::open(&args.ceph_conf, !args.dry_run && matches!(wish.work, Work::Plan(_)))?;
+fn plan_and_execute(
+    args: &Args,
+    plan_request: PlanRequest,
+    new_fsid: String,
+    report: &Report,
+) -> anyhow::Result<Vec<Failure>> {
+    let folder = Folder::open(&args.ceph_conf, !args.dry_run && matches!(plan_request.work, Work::Plan(_)))?;
     let mut fleet = Fleet::new(report, &folder, args.username.as_deref())?;
     let mut world = World {
         hosts: BTreeMap::new(),
         conf: folder.read(files::CONF)?.as_deref().map(Conf::parse).transpose()?,
         files: folder.names()?,
         listed: folder.hosts()?.into_iter().map(|target| target.name).collect(),
-        named_mons: wish.mons.clone(),
+        named_mons: plan_request.mons.clone(),
         may_overwrite_conf: args.overwrite_conf,
         new_fsid,
     };
     // The cluster's maps may name hosts that the folder does not know. They are asked in a second round.
     for _ in 0..2 {
-        let asks = unasked(&wish, &world, &folder.hosts()?);
-        world.hosts.extend(fleet.look(asks));
+        let requests = hosts_to_query(&plan_request, &world, &folder.hosts()?);
+        world.hosts.extend(fleet.gather(requests));
     }
     let mut planner = Planner::new(&world);
-    match wish.work {
+    match plan_request.work {
         Work::Plan(plan) => plan(&mut planner)?,
         Work::Nothing(why) => report.say(OWN, Level::Warning, why),
         Work::Show(lines) => {
@@ -99,12 +105,12 @@ fn fulfil(args: &Args, wish: Wish, new_fsid: String, report: &Report) -> anyhow:
         return Ok(vec![]);
     }
     if !plan.losses.is_empty() && !args.yes {
-        confirm(wish.needs_yes)?;
+        confirm(plan_request.needs_yes)?;
     }
-    let failures = carry_out(&plan, &mut fleet, &folder, report)?;
+    let failures = execute(&plan, &mut fleet, &folder, report)?;
     if failures.is_empty()
         && plan.runs_cloud()
-        && let Ok(url) = Login::read(files::OPENRC.as_ref()).and_then(|login| login.dashboard())
+        && let Ok(url) = Openrc::read(files::OPENRC.as_ref()).and_then(|login| login.dashboard())
     {
         report.say(OWN, Level::Info, &format!("the web page is at {url}; the login is in {}", files::OPENRC));
     }
@@ -112,28 +118,28 @@ fn fulfil(args: &Args, wish: Wish, new_fsid: String, report: &Report) -> anyhow:
 }
 
 /// The hosts that a wish needs, and that were not asked yet.
-fn unasked(wish: &Wish, world: &World, known: &[Target]) -> Vec<(Target, Request)> {
+fn hosts_to_query(plan_request: &PlanRequest, world: &World, known: &[Target]) -> Vec<(Target, Request)> {
     let mut names: Vec<&str> = Vec::new();
-    if wish.reach >= Reach::Monitors {
+    if plan_request.reach >= Reach::Monitors {
         names.extend(world.conf.iter().flat_map(|conf| conf.list("mon_initial_members")));
     }
-    if wish.reach == Reach::All {
+    if plan_request.reach == Reach::All {
         let mapped =
             world.cluster().into_iter().flat_map(|c| c.mons.iter().map(|(n, _)| n).chain(&c.buckets));
         names.extend(mapped.chain(known.iter().map(|t| &t.name)).map(String::as_str));
     }
-    names.retain(|name| wish.old_name.as_deref() != Some(name));
+    names.retain(|name| plan_request.old_name.as_deref() != Some(name));
     let others = names.into_iter().filter_map(|name| Some((name.parse::<Target>().ok()?, vec![])));
     let mut all: BTreeMap<String, (Target, Vec<String>)> = BTreeMap::new();
-    for (target, paths) in wish.named.iter().cloned().chain(others) {
+    for (target, paths) in plan_request.named.iter().cloned().chain(others) {
         // A bare name means the destination that it had before.
         let target =
             known.iter().find(|k| k.name == target.name && k.name == target.ssh).cloned().unwrap_or(target);
         all.entry(target.name.clone()).or_insert((target, vec![])).1.extend(paths);
     }
     all.retain(|name, _| !world.hosts.contains_key(name));
-    let plans = matches!(wish.work, Work::Plan(_));
-    all.into_values().map(|(target, paths)| (target, Request::Look(plans.then_some(paths)))).collect()
+    let plans = matches!(plan_request.work, Work::Plan(_));
+    all.into_values().map(|(target, paths)| (target, Request::GatherFacts(plans.then_some(paths)))).collect()
 }
 
 fn print(name: &str, line: &str) -> std::io::Result<()> {
@@ -141,8 +147,8 @@ fn print(name: &str, line: &str) -> std::io::Result<()> {
 }
 
 /// Each step of a stage: the place where it runs, and its words.
-fn words(stage: &Stage) -> Vec<(&str, String)> {
-    let here = match stage {
+fn describe_steps(stage: &Stage) -> Vec<(&str, String)> {
+    let description = match stage {
         Stage::Hosts(all) => {
             return all
                 .iter()
@@ -159,11 +165,11 @@ fn words(stage: &Stage) -> Vec<(&str, String)> {
         Stage::SetVlanRanges(ranges) => format!("set the VLAN ranges: {ranges}"),
         Stage::Create(resource) => format!("create {resource}, unless present"),
     };
-    vec![(OWN, here)]
+    vec![(OWN, description)]
 }
 
 fn print_plan(plan: &Plan) -> std::io::Result<()> {
-    plan.stages.iter().flat_map(words).try_for_each(|(name, step)| print(name, &step))
+    plan.stages.iter().flat_map(describe_steps).try_for_each(|(name, step)| print(name, &step))
 }
 
 fn confirm(needs_yes: bool) -> anyhow::Result<()> {
@@ -176,12 +182,7 @@ fn confirm(needs_yes: bool) -> anyhow::Result<()> {
     if is_agreed { Ok(()) } else { Err(refusal.into()) }
 }
 
-fn carry_out(
-    plan: &Plan,
-    fleet: &mut Fleet,
-    folder: &Folder,
-    report: &Report,
-) -> anyhow::Result<Vec<Failure>> {
+fn execute(plan: &Plan, fleet: &mut Fleet, folder: &Folder, report: &Report) -> anyhow::Result<Vec<Failure>> {
     for stage in &plan.stages {
         match stage {
             Stage::Hosts(steps) => match fleet.take(steps)? {
@@ -204,7 +205,7 @@ fn carry_out(
             Stage::SetVlanRanges(ranges) => crate::vlans::apply(ranges)?,
             Stage::Create(resource) => initial::create(resource)?,
         }
-        words(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));
+        describe_steps(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));
     }
     Ok(vec![])
 }

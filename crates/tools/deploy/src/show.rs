@@ -3,7 +3,7 @@
 use deploy_core::Daemon;
 use deploy_core::disks::Record;
 use deploy_core::facts::{Host, Package, State};
-use deploy_core::places::{Kind, Place};
+use deploy_core::path_info::{PathInfo, PathKind};
 
 fn state(host: &Host, daemon: &Daemon) -> &'static str {
     match (host.state(daemon), daemon) {
@@ -35,21 +35,27 @@ pub fn status(host: &Host) -> Vec<String> {
 pub fn osds(host: &Host) -> Vec<String> {
     let line = |record: &Record| {
         let osd = Daemon::Osd(record.id?);
-        let own = host.places.iter().filter(|p| p.kind == Kind::Partition && p.owners.contains(record));
+        let own = host.paths.iter().filter(|p| p.kind == PathKind::Partition && p.owners.contains(record));
         let files = record.parts().filter(|p| !p.starts_with("/dev/"));
         let parts: Vec<&str> = own.map(|p| &p.real).chain(files).map(String::as_str).collect();
-        Some(format!("{osd}: {}; made on {}; now on {}", state(host, &osd), record.asked, parts.join(" ")))
+        Some(format!(
+            "{osd}: {}; made on {}; now on {}",
+            state(host, &osd),
+            record.requested,
+            parts.join(" ")
+        ))
     };
     host.osds.iter().filter_map(line).collect()
 }
 
 pub fn disks(host: &Host) -> Vec<String> {
-    let line = |place: &Place| {
-        let osds = place.owners.iter().filter_map(|r| r.id).map(|id| format!("osd.{id}"));
-        let words: Vec<String> = osds.chain(place.user.clone()).chain(place.content.clone()).collect();
-        let words = if words.is_empty() { "free".into() } else { words.join(", ") };
-        let indent = if place.kind == Kind::Partition { " " } else { "" };
-        format!("{indent}{} {} MiB: {words}", place.path, place.bytes >> 20)
+    let line = |path_info: &PathInfo| {
+        let osds = path_info.owners.iter().filter_map(|r| r.id).map(|id| format!("osd.{id}"));
+        let notes: Vec<String> =
+            osds.chain(path_info.user.clone()).chain(path_info.content.clone()).collect();
+        let notes = if notes.is_empty() { "free".into() } else { notes.join(", ") };
+        let indent = if path_info.kind == PathKind::Partition { " " } else { "" };
+        format!("{indent}{} {} MiB: {notes}", path_info.path, path_info.bytes >> 20)
     };
-    host.places.iter().map(line).collect()
+    host.paths.iter().map(line).collect()
 }

@@ -1,7 +1,7 @@
 //! `loligo tls`: switches a running cloud to TLS, gives it the operator's certificate, or new CAs.
 
 use anyhow::{Context, ensure};
-use cloud_client::{Api, Login, Method};
+use cloud_client::{Api, Method, Openrc};
 use runtime::say;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ async fn update(api: &Api, update: Update) -> anyhow::Result<Status> {
 
 /// Plain HTTP is refused last, over TLS. So a run that is cut off locks nobody out, and can be repeated.
 async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result<Status> {
-    let login = Login::read(openrc)?;
+    let login = Openrc::read(openrc)?;
     let api = login.open().await?;
     let mut status = show(&api).await?;
     if status.mode == Mode::Off || !given.is_empty() {
@@ -90,7 +90,7 @@ async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result
         ensure!(is_free, "{} holds something else: move it away, and repeat this", path.display());
     }
     client_files::secure(openrc, &roots)?;
-    let (login, began) = (Login::read(openrc)?, Instant::now());
+    let (login, began) = (Openrc::read(openrc)?, Instant::now());
     let api = loop {
         match login.open().await {
             Err(_) if began.elapsed() < SPREAD => tokio::time::sleep(Duration::from_millis(200)).await,
@@ -101,7 +101,7 @@ async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result
 }
 
 async fn set_certificate(openrc: &Path, chain: Option<&Path>, key: Option<&Path>) -> anyhow::Result<Status> {
-    let login = Login::read(openrc)?;
+    let login = Openrc::read(openrc)?;
     ensure!(login.is_tls(), "{} speaks plain HTTP: run `loligo tls enable` first", openrc.display());
     let given = chain.map(|chain| pem::read(chain, key)).transpose()?;
     let checked = given.map(|given| pem::check(&given, tls::now())).transpose();
@@ -113,7 +113,7 @@ async fn set_certificate(openrc: &Path, chain: Option<&Path>, key: Option<&Path>
 /// Each step may be repeated, so a run that is cut off can be.
 async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result<Status> {
     let take = async |step: &str| {
-        let api = Login::read(openrc)?.open().await?;
+        let api = Openrc::read(openrc)?.open().await?;
         api.send_untyped(Method::Post, &format!("{PATH}/cas"), json!({"step": step, "force": force})).await?;
         let status = show(&api).await?;
         client_files::secure(openrc, status.ca.as_ref().context("the cloud names no CA")?)?;
@@ -128,7 +128,8 @@ async fn replace_cas(openrc: &Path, finish: bool, force: bool) -> anyhow::Result
         return Ok(status);
     }
     let began = Instant::now();
-    let is_prepared = show(&Login::read(openrc)?.open().await?).await?.ca.and_then(|ca| ca.other_fingerprint);
+    let is_prepared =
+        show(&Openrc::read(openrc)?.open().await?).await?.ca.and_then(|ca| ca.other_fingerprint);
     ensure!(is_prepared.is_some(), "no new CAs are prepared: run this without --finish first");
     while let Err(e) = take("switch").await {
         ensure!(began.elapsed() < AGENTS, "{e:#}\nStart that agent, or give --force");
@@ -145,7 +146,7 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 
 async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
     let status = match command {
-        Command::Status => show(&Login::read(&openrc)?.open().await?).await?,
+        Command::Status => show(&Openrc::read(&openrc)?.open().await?).await?,
         Command::Enable { allow_plain, names } => {
             enable(&openrc, if allow_plain { Mode::Optional } else { Mode::Required }, names).await?
         }

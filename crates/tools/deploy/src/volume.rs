@@ -134,7 +134,9 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Smart { osds } => host::collect_smart(&osds)?,
         Command::Serve => host::serve_orders()?,
         Command::Prestart { id } => host::prestart(id)?,
-        Command::Lvm(Lvm::List) => show::osds(&host::look(None)?).iter().for_each(|line| println!("{line}")),
+        Command::Lvm(Lvm::List) => {
+            show::osds(&host::gather(None)?).iter().for_each(|line| println!("{line}"))
+        }
         Command::Lvm(Lvm::Zap { device }) => _ = host::take(&Step::Zap(device), &Files::new())?,
         Command::Lvm(Lvm::Create { data, journal, db, flags }) => {
             create(&[Disks { journal, db, is_encrypted: flags.dmcrypt, ..Disks::on(data) }])?;

@@ -15,7 +15,8 @@ pub type Files = BTreeMap<String, String>;
 #[derive(Serialize, Deserialize)]
 pub enum Request {
     /// Tell the facts, with the findings at these paths. `None` asks for all disks and partitions.
-    Look(Option<Vec<String>>),
+    #[serde(rename = "Look")]
+    GatherFacts(Option<Vec<String>>),
     Take(Step, Files),
 }
 
@@ -34,8 +35,10 @@ pub enum Reply {
     /// The host's program has started.
     Hello,
     /// A line for the operator. More replies follow.
-    Said(Level, String),
-    Seen(Box<Host>),
+    #[serde(rename = "Said")]
+    Log(Level, String),
+    #[serde(rename = "Seen")]
+    Facts(Box<Host>),
     Done(Files),
     Failed(Failure),
 }

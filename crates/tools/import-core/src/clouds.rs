@@ -134,7 +134,7 @@ mod tests {
         assert!(refusal(FILE, None).contains("old, other"));
         assert!(refusal(FILE, Some("old")).contains("no `password`"));
         assert!(refusal(FILE, Some("other")).contains("cacert"));
-        let said = refusal("clouds:\n  a:\n    auth:\n      password: [hidden\n", None);
-        assert!(said.contains("line") && !said.contains("hidden"), "{said}");
+        let message = refusal("clouds:\n  a:\n    auth:\n      password: [hidden\n", None);
+        assert!(message.contains("line") && !message.contains("hidden"), "{message}");
     }
 }

@@ -60,7 +60,7 @@ mod tests {
             let _ = (crate::hashes::parse(&text), crate::clouds::parse(&text, None, None));
             if let Ok(guest) = crate::proxmox::Guest::parse(&text) {
                 let disks = vec![Default::default(); guest.disks.len()];
-                guest.plan(&crate::proxmox::Places { disks, ..Default::default() });
+                guest.plan(&crate::proxmox::CloudResources { disks, ..Default::default() });
             }
         }
     }

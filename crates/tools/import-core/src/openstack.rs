@@ -140,7 +140,7 @@ fn add_implied_policies(plan: &mut Plan) {
 }
 
 /// A project's parent comes before it, and numbers are kept only while they rise.
-fn order(plan: &mut Plan) {
+fn sort_records(plan: &mut Plan) {
     let pair = |project: &Value| (field(project, "id").to_owned(), field(project, "parent_id").to_owned());
     let parents: BTreeMap<String, String> = plan.of(Kind::Project).iter().map(pair).collect();
     plan.of_mut(Kind::Project).sort_by_cached_key(|project| {
@@ -227,7 +227,7 @@ pub fn complete(plan: &mut Plan, amphorae: &[Value], hashes: &BTreeMap<String, S
     drop_machinery(plan, amphorae);
     default_domain::close_if_disabled(plan);
     add_implied_policies(plan);
-    order(plan);
+    sort_records(plan);
     add_hashes(plan, hashes);
     locate(plan, pools);
     let mut groups = BTreeMap::new();

@@ -27,7 +27,7 @@ impl Finding {
     /// About a record of this kind.
     pub fn new(is_refusal: bool, kind: &str, record: &Value, message: impl Into<String>) -> Finding {
         let subject = match (field(record, "name"), field(record, "id")) {
-            ("", word) | (word, "") => format!("{kind} {word}"),
+            ("", label) | (label, "") => format!("{kind} {label}"),
             (name, id) => format!("{kind} {name} ({id})"),
         };
         Finding { is_refusal, subject, message: message.into() }

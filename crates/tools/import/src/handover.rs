@@ -98,7 +98,7 @@ async fn turn(
         let outcome = target.call(direction(&target.api, &ids)).await?;
         refused.extend(findings(outcome, "", &records(batch)));
     }
-    let (mut told, mut since) = (BTreeSet::new(), Instant::now());
+    let (mut reported, mut since) = (BTreeSet::new(), Instant::now());
     let now = loop {
         let now = selection.find(target).await?;
         let busy: Vec<&Unit> = now.iter().filter(|unit| unit.is_busy).collect();
@@ -106,7 +106,7 @@ async fn turn(
             break now;
         }
         // The operator may have to stop a guest, so this is said without a terminal, too.
-        let held = busy.iter().filter(|unit| unit.reason.is_some() && told.insert(unit.id.clone()));
+        let held = busy.iter().filter(|unit| unit.reason.is_some() && reported.insert(unit.id.clone()));
         held.for_each(|unit| say::aside(&line(unit)));
         if since.elapsed() > Duration::from_secs(30) {
             say::aside(&format!(
@@ -144,7 +144,7 @@ async fn stop(source: &Source, unit: &Unit) -> anyhow::Result<()> {
             (OLD_COMPUTE, "POST", format!("/servers/{id}/action"), json!({"os-stop": null}))
         }
     };
-    source.ask(service, method, &path, &body).await.map(drop)
+    source.request(service, method, &path, &body).await.map(drop)
 }
 
 /// False if Nova's endpoint is missing or wrong. Then a server that is not found may well exist.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// A list of the source: what it has, its service, path and key, and what the operator can do.
 type List = (&'static str, Service, &'static str, &'static str, &'static str);
 
-const NONE_HERE: &str = "This cloud has none.";
+const NOT_SUPPORTED: &str = "This cloud has none.";
 
 /// Users' things. Each is refused.
 const RESOURCES: &[List] = &[
@@ -28,7 +28,7 @@ const RESOURCES: &[List] = &[
         "groups",
         "Its volumes come. Make the group again here.",
     ),
-    ("address group", NETWORK, "/v2.0/address-groups", "address_groups", NONE_HERE),
+    ("address group", NETWORK, "/v2.0/address-groups", "address_groups", NOT_SUPPORTED),
     ("VPN", NETWORK, "/v2.0/vpn/vpnservices", "vpnservices", "This cloud has none. Run it in a server."),
     (
         "firewall policy",
@@ -44,11 +44,11 @@ const RESOURCES: &[List] = &[
         "bgp_speakers",
         "This cloud announces no routes. Give its peers static routes.",
     ),
-    ("BGP VPN", NETWORK, "/v2.0/bgpvpn/bgpvpns", "bgpvpns", NONE_HERE),
-    ("local IP", NETWORK, "/v2.0/local_ips", "local_ips", NONE_HERE),
-    ("NDP proxy", NETWORK, "/v2.0/ndp_proxies", "ndp_proxies", NONE_HERE),
-    ("tap service", NETWORK, "/v2.0/taas/tap_services", "tap_services", NONE_HERE),
-    ("port chain", NETWORK, "/v2.0/sfc/port_chains", "port_chains", NONE_HERE),
+    ("BGP VPN", NETWORK, "/v2.0/bgpvpn/bgpvpns", "bgpvpns", NOT_SUPPORTED),
+    ("local IP", NETWORK, "/v2.0/local_ips", "local_ips", NOT_SUPPORTED),
+    ("NDP proxy", NETWORK, "/v2.0/ndp_proxies", "ndp_proxies", NOT_SUPPORTED),
+    ("tap service", NETWORK, "/v2.0/taas/tap_services", "tap_services", NOT_SUPPORTED),
+    ("port chain", NETWORK, "/v2.0/sfc/port_chains", "port_chains", NOT_SUPPORTED),
 ];
 
 /// The operator's settings. Each list that has some gets one note.
@@ -60,10 +60,10 @@ const SETTINGS: &[List] = &[
         "network_segment_ranges",
         "New networks get their segments from this cloud's own ranges.",
     ),
-    ("network logs", NETWORK, "/v2.0/log/logs", "logs", NONE_HERE),
-    ("metering labels", NETWORK, "/v2.0/metering/metering-labels", "metering_labels", NONE_HERE),
-    ("network flavors", NETWORK, "/v2.0/flavors", "flavors", NONE_HERE),
-    ("balancer flavors", BALANCER, "/v2/lbaas/flavors", "flavors", NONE_HERE),
+    ("network logs", NETWORK, "/v2.0/log/logs", "logs", NOT_SUPPORTED),
+    ("metering labels", NETWORK, "/v2.0/metering/metering-labels", "metering_labels", NOT_SUPPORTED),
+    ("network flavors", NETWORK, "/v2.0/flavors", "flavors", NOT_SUPPORTED),
+    ("balancer flavors", BALANCER, "/v2/lbaas/flavors", "flavors", NOT_SUPPORTED),
     (
         "balancer zones",
         BALANCER,

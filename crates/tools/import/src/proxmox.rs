@@ -8,7 +8,7 @@ use cloud_api::network::networks::Network;
 use cloud_api::network::subnets::Subnet;
 use cloud_client::Resource;
 use import_core::Finding;
-use import_core::proxmox::{Card, Disk, Guest, Places};
+use import_core::proxmox::{Card, CloudResources, Disk, Guest};
 use runtime::System;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -60,7 +60,7 @@ async fn find<R: Resource>(target: &Target, name_or_id: &str) -> anyhow::Result<
 }
 
 /// A disk's backend, and the bytes of its image there.
-async fn place_disk(target: &Target, disk: &Disk, backend: String) -> anyhow::Result<(String, u64)> {
+async fn resolve_disk(target: &Target, disk: &Disk, backend: String) -> anyhow::Result<(String, u64)> {
     let Disk { image, storage, .. } = disk;
     let Some(found) = target.image(&format!("backend:{backend}"), image).await? else {
         bail!(
@@ -76,7 +76,7 @@ async fn place_disk(target: &Target, disk: &Disk, backend: String) -> anyhow::Re
 }
 
 /// A card's network and its `fixed_ips`. An address that only the guest knows is none of its port's.
-async fn place_card(
+async fn resolve_card(
     target: &Target,
     args: &Args,
     card: &Card,
@@ -112,27 +112,27 @@ pub async fn import(target: &Target, args: Args) -> anyhow::Result<()> {
     }
 
     let guest = crate::files::read(&args.file, Guest::parse)?;
-    let mut places = Places {
+    let mut resources = CloudResources {
         project: find::<Project>(target, &args.project).await?.to_string(),
         user: target.api.user.to_string(),
         is_unfiltered: args.unfiltered,
         now: http_core::time::zulu(System::now()),
-        ..Places::default()
+        ..CloudResources::default()
     };
 
     let pools = target.pool_names().await?.into_iter();
     let pools = pools.filter_map(|(role, pool)| Some((role.strip_prefix("backend:")?.to_owned(), pool)));
     let backends = guest.backends(&args.storage, &pools.collect()).map_err(anyhow::Error::msg)?;
     for (disk, backend) in guest.disks.iter().zip(backends) {
-        places.disks.push(place_disk(target, disk, backend).await?);
+        resources.disks.push(resolve_disk(target, disk, backend).await?);
     }
 
     let mut notes = Vec::new();
     for card in &guest.cards {
-        places.cards.push(place_card(target, &args, card, &mut notes).await?);
+        resources.cards.push(resolve_card(target, &args, card, &mut notes).await?);
     }
 
-    let mut plan = guest.plan(&places);
+    let mut plan = guest.plan(&resources);
     let server = json!({"id": guest.id, "name": guest.name});
     plan.findings.extend(notes.into_iter().map(|note| Finding::new(false, "server", &server, note)));
     target.import_whole(plan, args.dry_run).await

@@ -17,7 +17,7 @@ use std::time::Duration;
 use url::Url;
 
 /// A page of Nova's servers can take minutes.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 /// After a failure it waits so long, and twice as long after the next: two minutes in all.
 const PAUSE: Duration = Duration::from_millis(250);
 const TRIES: u32 = 10;
@@ -42,10 +42,13 @@ pub const OLD_COMPUTE: Service = Service(COMPUTE.0, "");
 pub const NEW_COMPUTE: Service = Service(COMPUTE.0, "compute 2.98");
 
 /// Asks until there is an answer that is not "later".
-pub async fn patiently(what: &str, ask: impl AsyncFn() -> anyhow::Result<Answer>) -> anyhow::Result<Answer> {
+pub async fn with_retries(
+    what: &str,
+    request: impl AsyncFn() -> anyhow::Result<Answer>,
+) -> anyhow::Result<Answer> {
     let mut tries = 0;
     loop {
-        let failure = match ask().await {
+        let failure = match request().await {
             Ok(answer) if !matches!(answer.status, 408 | 429 | 500 | 502..) => return Ok(answer),
             Ok(answer) => refusal(&answer),
             Err(e) => e,
@@ -158,7 +161,7 @@ impl Source {
         let parsed =
             Url::parse(url).with_context(|| format!("the source's {kind} is at {url}, which is no URL"))?;
         let client =
-            Client::foreign(&parsed, self.cas.as_deref(), PATIENCE).with_context(|| url.to_owned())?;
+            Client::foreign(&parsed, self.cas.as_deref(), TIMEOUT).with_context(|| url.to_owned())?;
         let path = parsed.path().trim_end_matches('/');
         // Some catalogs have the version that these services' paths begin with.
         let path = if matches!(kind, "image" | "network" | "load-balancer") {
@@ -178,7 +181,8 @@ impl Source {
         let (path, headers) = (format!("{base}/auth/tokens"), [("content-type", "application/json")]);
         let what = format!("the login at {}", client.authority());
         let answer =
-            patiently(&what, async || Ok(client.ask("POST", &path, &headers, body.clone()).await?)).await?;
+            with_retries(&what, async || Ok(client.request("POST", &path, &headers, body.clone()).await?))
+                .await?;
         let token = answer.header("x-subject-token").ok_or_else(|| refusal(&answer).context(what))?;
         token.clone_into(&mut self.token.borrow_mut());
         Ok(answer.value()["token"].take())
@@ -190,7 +194,7 @@ impl Source {
     }
 
     /// `None` if the source lacks the service, or that lacks the path or the microversion. Null is no body.
-    pub async fn ask(
+    pub async fn request(
         &self,
         service: Service,
         method: &str,
@@ -212,16 +216,16 @@ impl Source {
                 ("openstack-api-version", service.1),
             ];
             let answer = client
-                .ask(method, &path, &headers[..3 + usize::from(!service.1.is_empty())], body.clone())
+                .request(method, &path, &headers[..3 + usize::from(!service.1.is_empty())], body.clone())
                 .await?;
             // A proxy's page, or a list that broke off, must not pass for an empty list.
             ensure!(answer.status != 200 || answer.value().is_object(), "the answer is no JSON");
             Ok(answer)
         };
-        let mut answer = patiently(&what, once).await?;
+        let mut answer = with_retries(&what, once).await?;
         if answer.status == 401 {
             self.log_in().await?;
-            answer = patiently(&what, once).await?;
+            answer = with_retries(&what, once).await?;
         }
         match answer.status {
             200..300 => Ok(Some(answer.value())),
@@ -233,22 +237,22 @@ impl Source {
     /// The value under a key; null if there is none.
     pub async fn get(&self, service: Service, path: &str, key: &str) -> anyhow::Result<Value> {
         Ok(self
-            .ask(service, "GET", path, &Value::Null)
+            .request(service, "GET", path, &Value::Null)
             .await?
             .map_or(Value::Null, |mut body| body[key].take()))
     }
 
-    /// All pages of a list. `None` as for [`Source::ask`].
+    /// All pages of a list. `None` as for [`Source::request`].
     pub async fn pages(
         &self,
         service: Service,
         first: &str,
         key: &str,
     ) -> anyhow::Result<Option<Vec<Value>>> {
-        let (mut all, mut path, mut asked) = (Vec::new(), first.to_owned(), BTreeSet::new());
+        let (mut all, mut path, mut visited) = (Vec::new(), first.to_owned(), BTreeSet::new());
         loop {
-            let Some(mut page) = self.ask(service, "GET", &path, &Value::Null).await? else {
-                ensure!(asked.is_empty(), "the source has lost its place in {first}: run the import again");
+            let Some(mut page) = self.request(service, "GET", &path, &Value::Null).await? else {
+                ensure!(visited.is_empty(), "the source has lost its place in {first}: run the import again");
                 return Ok(None);
             };
             ensure!(page["truncated"] != true, "Keystone cuts {first} short: remove its list_limit");
@@ -259,7 +263,7 @@ impl Source {
             all.extend(items);
             let Some(query) = next else { return Ok(Some(all)) };
             path = format!("{}?{query}", first.split('?').next().unwrap_or(first));
-            ensure!(asked.insert(query), "the source's pages of {first} go in a circle");
+            ensure!(visited.insert(query), "the source's pages of {first} go in a circle");
         }
     }
 

@@ -1,9 +1,9 @@
 //! [`Target`]: this cloud, as an import uses it. Each of its calls can be repeated.
 
-use crate::source::{patiently, refusal};
+use crate::source::{refusal, with_retries};
 use anyhow::{Context, anyhow, ensure};
 use cloud_api::import::{Kind, Outcome, PoolImage, Selection, Severity};
-use cloud_client::{Api, Call, Error, Login, Request, refusal_message};
+use cloud_client::{Api, Call, Error, Openrc, Request, refusal_message};
 use http_core::Answer;
 use import_core::{Finding, Plan, Pools, batches};
 use runtime::System;
@@ -71,12 +71,12 @@ impl Sent {
 
 impl Target {
     pub async fn open(openrc: &Path) -> anyhow::Result<Target> {
-        Ok(Target { api: Login::read(openrc).context("--openrc")?.open().await? })
+        Ok(Target { api: Openrc::read(openrc).context("--openrc")?.open().await? })
     }
 
     async fn send_patiently(&self, request: &Request) -> anyhow::Result<Answer> {
         let what = format!("{request} at this cloud");
-        patiently(&what, async || Ok(self.api.send(request.clone()).await?)).await
+        with_retries(&what, async || Ok(self.api.send(request.clone()).await?)).await
     }
 
     /// Makes a call, and repeats it while the cloud is busy or silent.

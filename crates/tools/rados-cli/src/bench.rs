@@ -58,7 +58,7 @@ struct Watcher {
     bandwidth: Spread,
     iops: Spread,
     row: u64,
-    seen: u64,
+    last_finished: u64,
     since_change: u32,
 }
 
@@ -67,7 +67,7 @@ impl Watcher {
         if self.show_time { format!("{} ", System::now()) } else { String::new() }
     }
 
-    fn look(&mut self, c: &Counts, elapsed: f64, out: &mut dyn Write) -> std::io::Result<()> {
+    fn sample(&mut self, c: &Counts, elapsed: f64, out: &mut dyn Write) -> std::io::Result<()> {
         let time = self.prefix();
         if self.row.is_multiple_of(ROWS) && self.rows.is_none() {
             if self.row > 0 {
@@ -80,7 +80,7 @@ impl Watcher {
             let (last, mean) = ("last lat(s)", "avg lat(s)");
             writeln!(out, "{time}{a:>5}{b:>8}{c:>10}{d:>10}{e:>10}{f:>10}{last:>12}{mean:>12}")?;
         }
-        let new = c.finished - self.seen;
+        let new = c.finished - self.last_finished;
         let mut now = 0.0;
         if self.since_change > 0 {
             let rate = new as f64 / f64::from(self.since_change);
@@ -94,7 +94,7 @@ impl Watcher {
         if new == 0 {
             now = 0.0;
         } else {
-            (self.seen, self.since_change) = (c.finished, 0);
+            (self.last_finished, self.since_change) = (c.finished, 0);
         }
         let sec = self.row;
         match &mut self.rows {
@@ -137,7 +137,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     let (_, pool) = w.pool()?;
     let [_, seconds, kind, ..] = &w.words[..] else { return Err(Fail::Usage) };
     let Ok(seconds) = seconds.text()?.parse::<u32>() else {
-        return Err(Fail::Said(format!("Invalid value for seconds: '{seconds}'")));
+        return Err(Fail::Message(format!("Invalid value for seconds: '{seconds}'")));
     };
     let kind = match kind.text()? {
         "write" => Kind::Write,
@@ -150,15 +150,15 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     if kind != Kind::Write {
         if o.op_size.is_some() || o.object_size.is_some() {
             let text = "-b|--block_size option can be used only with 'write' bench test";
-            return Err(Fail::Said(text.into()));
+            return Err(Fail::Message(text.into()));
         }
         if to.contains(&true) {
             let text = "--write-object, --write-omap and --write-xattr options can only be used with the 'write' bench test";
-            return Err(Fail::Said(text.into()));
+            return Err(Fail::Message(text.into()));
         }
     }
     if o.output.is_some() && w.format.is_none() {
-        return Err(Fail::Said("-o|--output option can only be used with '--format' option".into()));
+        return Err(Fail::Message("-o|--output option can only be used with '--format' option".into()));
     }
     writeln!(w.out, "hints = {}", u8::from(!o.no_hints))?;
     let failed = |e: Errno| Fail::Number(format!("error during benchmark: {}", why(e)), e);
@@ -207,7 +207,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         bandwidth: Spread::new(f64::MAX),
         iops: Spread::new(i32::MAX.into()),
         row: 0,
-        seen: 0,
+        last_finished: 0,
         since_change: 0,
     };
     let no_cleanup = o.no_cleanup;
@@ -238,11 +238,11 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     let load = w.cluster.run(move |local| load::run(of_client.over(local), plan, shared));
     tokio::pin!(load);
     let mut seconds = tokio::time::interval(Duration::from_secs(1));
-    let look = || counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let snapshot = || counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
     loop {
         tokio::select! {
             biased;
-            _ = seconds.tick() => watcher.look(&look(), begun.elapsed().as_secs_f64(), w.out)?,
+            _ = seconds.tick() => watcher.sample(&snapshot(), begun.elapsed().as_secs_f64(), w.out)?,
             ended = &mut load => {
                 ended.unwrap_or(Err(Errno::ESHUTDOWN)).map_err(failed)?;
                 break;
@@ -250,7 +250,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         }
     }
     let elapsed = begun.elapsed().as_secs_f64();
-    let counts = look();
+    let counts = snapshot();
     summary(w, &watcher, &counts, &last, elapsed, kind, &mut document)?;
     if kind == Kind::Write {
         last.ops = u32::try_from(counts.finished).unwrap_or(u32::MAX);
@@ -269,7 +269,7 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         let text = format.document(&document) + "\n";
         match &w.options.output {
             Some(path) => std::fs::write(path.path(), text)
-                .map_err(|e| Fail::Said(format!("{path}: {}", why(errno(&e)))))?,
+                .map_err(|e| Fail::Message(format!("{path}: {}", why(errno(&e)))))?,
             None => w.out.write_all(text.as_bytes())?,
         }
     }

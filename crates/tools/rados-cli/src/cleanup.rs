@@ -87,7 +87,7 @@ pub async fn purge(w: &mut Work<'_>) -> Result<(), Fail> {
     if w.words.get(2).is_none_or(|yes| yes != "--yes-i-really-really-mean-it") {
         aside("WARNING:");
         aside("  This will PERMANENTLY DESTROY all objects from a pool with no way back.");
-        return Err(Fail::Said("  To confirm, follow pool with --yes-i-really-really-mean-it".into()));
+        return Err(Fail::Message("  To confirm, follow pool with --yes-i-really-really-mean-it".into()));
     }
     let pool = w.cluster.pool(name.text()?).await;
     let mut pool = pool.map_err(|e| Fail::with(format_args!("error pool {name}"), e))?;

@@ -80,7 +80,7 @@ pub async fn export(w: &mut Work<'_>) -> Result<(), Fail> {
         [] => export_pool(w.out, &pool).await,
         [path] if path == "-" => export_pool(w.out, &pool).await,
         [path] => {
-            let cannot = |e: io::Error| Fail::Said(format!("Error opening '{path}': {}", why(errno(&e))));
+            let cannot = |e: io::Error| Fail::Message(format!("Error opening '{path}': {}", why(errno(&e))));
             let mut file = OutputFile::create(&path.path()).map_err(cannot)?;
             export_pool(&mut file, &pool).await?;
             Ok(file.finish()?)
@@ -254,13 +254,13 @@ pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
         return Err(Fail::Usage);
     }
     if let Some(bad) = flags.iter().find(|f| *f != "--no-overwrite" && *f != "--dry-run") {
-        return Err(Fail::Said(format!("Invalid argument '{bad}'")));
+        return Err(Fail::Message(format!("Invalid argument '{bad}'")));
     }
     let has = |flag: &str| flags.iter().any(|f| f == flag);
     let from: Box<dyn Read> = if path == "-" {
         Box::new(io::stdin().lock())
     } else {
-        let cannot = |e: io::Error| Fail::Said(format!("Error opening '{path}': {}", why(errno(&e))));
+        let cannot = |e: io::Error| Fail::Message(format!("Error opening '{path}': {}", why(errno(&e))));
         Box::new(BufReader::new(File::open(path.path()).map_err(cannot)?))
     };
     let failed = |e| Fail::with("error from import", e);

@@ -13,7 +13,7 @@ pub enum Fail {
     /// All has been said.
     Silent,
     /// This text.
-    Said(String),
+    Message(String),
     /// This text, and then the number on a line of its own.
     Number(String, Errno),
     /// An option's value is none. The exit code is stock's, -EINVAL as a byte.
@@ -25,7 +25,7 @@ pub enum Fail {
 impl Fail {
     /// Text and errno in one line.
     pub fn with(text: impl std::fmt::Display, e: Errno) -> Fail {
-        Fail::Said(format!("{text}: {}", why(e)))
+        Fail::Message(format!("{text}: {}", why(e)))
     }
     /// The same, and the number once more.
     pub fn number(text: impl std::fmt::Display, e: Errno) -> Fail {
@@ -41,7 +41,7 @@ impl Fail {
         match self {
             Fail::Usage => aside(help::text().trim_end()),
             Fail::Silent => {}
-            Fail::Said(text) => aside(&text),
+            Fail::Message(text) => aside(&text),
             Fail::Number(text, e) => {
                 if !text.is_empty() {
                     aside(&text);

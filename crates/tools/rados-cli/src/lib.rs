@@ -64,7 +64,7 @@ pub fn run(args: Vec<String>) -> i32 {
 
 fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
     if args.is_empty() {
-        return Err(Fail::Said("rados: -h or --help for usage".into()));
+        return Err(Fail::Message("rados: -h or --help for usage".into()));
     }
     if args.iter().any(|a| a == "-h" || a == "--help") {
         return Ok(out.write_all(help::text().as_bytes())?);
@@ -77,7 +77,7 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
         return Ok(writeln!(out, "{}", runtime::VERSION)?);
     }
     if words.is_empty() {
-        return Err(Fail::Said("rados: you must give an action. Try --help".into()));
+        return Err(Fail::Message("rados: you must give an action. Try --help".into()));
     }
     let format = match options.format.as_deref() {
         None | Some("plain") => None,
@@ -113,18 +113,18 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
 }
 
 fn configuration(options: &Options, given: &[(String, String)]) -> Result<Conf, Fail> {
-    let said = |e: ConfError| match e {
+    let to_fail = |e: ConfError| match e {
         ConfError::NoFile(paths) => {
-            Fail::Said(format!("global_init: unable to open config file from search list {paths}"))
+            Fail::Message(format!("global_init: unable to open config file from search list {paths}"))
         }
-        e => Fail::Said(format!("rados: {e}")),
+        e => Fail::Message(format!("rados: {e}")),
     };
     let id = options.id.as_ref().map(|id| format!("client.{id}"));
     let name = options.name.clone().or(id).unwrap_or_else(|| "client.admin".into());
-    let conf = Conf::new(&name, options.cluster.as_deref().unwrap_or("ceph")).map_err(said)?;
-    conf.read_optional_file(options.conf.as_deref()).map_err(said)?.iter().for_each(|line| aside(line));
-    conf.read_env().map_err(said)?;
-    conf.set_all(Source::CmdLine, given).map_err(said)?;
+    let conf = Conf::new(&name, options.cluster.as_deref().unwrap_or("ceph")).map_err(to_fail)?;
+    conf.read_optional_file(options.conf.as_deref()).map_err(to_fail)?.iter().for_each(|line| aside(line));
+    conf.read_env().map_err(to_fail)?;
+    conf.set_all(Source::CmdLine, given).map_err(to_fail)?;
     Ok(conf)
 }
 
@@ -150,14 +150,14 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
     if let Some(text) = &o.pg {
         let pg: Option<PgId> = text.parse().ok();
         let pg = pg.filter(|pg| opened.as_ref().is_none_or(|p| p.id == pg.pool));
-        let pg = pg.ok_or_else(|| Fail::Said("invalid pgid".into()))?;
+        let pg = pg.ok_or_else(|| Fail::Message("invalid pgid".into()))?;
         if work.cluster.map().pool(pg.pool).is_none() {
             return Err(Fail::with(format_args!("error opening pool with id {}", pg.pool), Errno::ENOENT));
         }
         work.pg = Some(pg);
     }
     let Some(mut pool) = opened else {
-        let lacks = |option| Err(Fail::Said(format!("pool name must be specified with --{option}")));
+        let lacks = |option| Err(Fail::Message(format!("pool name must be specified with --{option}")));
         return match o {
             Options { snap: Some(_), .. } => lacks("snap"),
             Options { locator: Some(_), .. } => lacks("object-locator"),
@@ -178,7 +178,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
     if pool.snap != SnapId::HEAD {
         let map = work.cluster.map();
         let snap = map.pool(pool.id).and_then(|p| p.snaps.get(&pool.snap));
-        let missing = || Fail::Said(format!("snapid {} doesn't exist in pool {name}", pool.snap.0));
+        let missing = || Fail::Message(format!("snapid {} doesn't exist in pool {name}", pool.snap.0));
         writeln!(work.out, "selected snap {} '{}'", pool.snap.0, snap.ok_or_else(missing)?.name)?;
     }
     work.align_op_size(pool.id);

@@ -274,7 +274,7 @@ pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
 pub async fn truncate(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((_, pool), (object, args)) = (w.pool()?, w.object(1)?);
     let Ok(size) = args[0].text()?.parse::<i64>() else {
-        return Err(Fail::Said(format!("Invalid value for size: '{}'", args[0])));
+        return Err(Fail::Message(format!("Invalid value for size: '{}'", args[0])));
     };
     let Ok(size) = u64::try_from(size) else {
         aside("error, cannot truncate to negative value");
@@ -294,8 +294,10 @@ pub async fn touch(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(0)?);
     let mut op = Op::write().create(false);
     if let Some(text) = args.first() {
-        let seconds: i64 =
-            text.text()?.parse().map_err(|_| Fail::Said(format!("Invalid value for timestamp: '{text}'")))?;
+        let seconds: i64 = text
+            .text()?
+            .parse()
+            .map_err(|_| Fail::Message(format!("Invalid value for timestamp: '{text}'")))?;
         // (Times on the wire have 32 bits.)
         op.mtime = Some(Utime::from_secs(seconds as u32));
     }
@@ -333,7 +335,7 @@ pub async fn cp(w: &mut Work<'_>) -> Result<(), Fail> {
     let o = &w.options;
     let to = o.target_pool.as_deref().unwrap_or(&name);
     if copy.is_none() && to == name {
-        return Err(Fail::Said("cannot copy object into itself".into()));
+        return Err(Fail::Message("cannot copy object into itself".into()));
     }
     let copy = copy.unwrap_or(source);
     let id = pool_named(&w.cluster, to).await;

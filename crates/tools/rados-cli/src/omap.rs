@@ -114,7 +114,9 @@ pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, key, args)) = (w.pool()?, key(w)?);
     let value = match (&w.options.input_file, &args[..]) {
         (Some(file), [] | [_]) => match word_of(file) {
-            Err(Fail::Said(text)) => return Err(Fail::Said(format!("error reading file {file}: {text}"))),
+            Err(Fail::Message(text)) => {
+                return Err(Fail::Message(format!("error reading file {file}: {text}")));
+            }
             read => read?,
         },
         (None, []) => stdin()?,
@@ -144,7 +146,7 @@ pub async fn clear(w: &mut Work<'_>) -> Result<(), Fail> {
     for object in objects {
         let done = pool.operate(object.clone(), Op::write().omap_clear()).await;
         let at = format!("{name}/{}", shown(&object));
-        done.map_err(|e| Fail::Said(format!("error clearing omap keys {at}/{}", why(e))))?;
+        done.map_err(|e| Fail::Message(format!("error clearing omap keys {at}/{}", why(e))))?;
     }
     Ok(())
 }

@@ -157,7 +157,7 @@ impl Options {
                 continue;
             };
             let mut value = || {
-                let lacking = || Fail::Said(format!("Option {word} requires an argument."));
+                let lacking = || Fail::Message(format!("Option {word} requires an argument."));
                 glued.clone().or_else(|| words.next()).ok_or_else(lacking)
             };
             match slot {

@@ -119,7 +119,7 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
     let mut pool = match (&w.pool, w.pg) {
         (Some((_, pool)), _) => pool.clone(),
         (None, Some(pg)) => Pool::new(w.cluster.clone(), pg.pool),
-        (None, None) => return Err(Fail::Said("either pool name or pg id needs to be specified".into())),
+        (None, None) => return Err(Fail::Message("either pool name or pg id needs to be specified".into())),
     };
     if all {
         pool.nspace = Bytes::from_static(ALL_NAMESPACES);
@@ -128,7 +128,7 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
     let out: &mut dyn Write = match &mut file {
         Some(file) => file,
         None if w.words.get(1).is_some_and(|word| word != "-") => {
-            return Err(Fail::Said("Please use --output to specify the output file name".into()));
+            return Err(Fail::Message("Please use --output to specify the output file name".into()));
         }
         None => &mut *w.out,
     };
@@ -165,7 +165,7 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
 pub fn cannot_list(e: Errno) -> Fail {
     let text = why(e);
     let text = text.split_once(") ").map_or(text.as_str(), |(_, text)| text);
-    Fail::Said(format!("rados_nobjects_list_next2: {text}"))
+    Fail::Message(format!("rados_nobjects_list_next2: {text}"))
 }
 
 fn described(x: &Listed) -> Value {
@@ -217,7 +217,7 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
         _ => return Err(Fail::Usage),
     };
     if from == to {
-        return Err(Fail::Said("cannot copy pool into itself".into()));
+        return Err(Fail::Message("cannot copy pool into itself".into()));
     }
     aside("WARNING: pool copy does not preserve user_version, which some     apps may rely on.");
     let source = pool_named(&w.cluster, &from).await;
@@ -228,7 +228,7 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
         aside("    by the cppool operation.  This will break any snapshot user.");
         if !is_forced {
             let text = "    If you insist on making a broken copy, you can pass\n    --yes-i-really-mean-it to proceed anyway.";
-            return Err(Fail::Said(text.into()));
+            return Err(Fail::Message(text.into()));
         }
     }
     let failed = |e| Fail::with(format_args!("error copying pool {from} => {to}"), e);

@@ -35,7 +35,7 @@ pub async fn create(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), Some(snap)) = (w.pool()?, w.words.get(1)) else { return Err(Fail::Usage) };
     if w.cluster.map().pool(pool.id).is_some_and(|p| p.is_unmanaged_snaps_mode()) {
         let text = format!("can't create snapshot: pool {name} is in selfmanaged snaps mode");
-        return Err(Fail::Said(text));
+        return Err(Fail::Message(text));
     }
     let done = pool.create_snap(snap.text()?).await;
     done.map_err(|e| Fail::with(format_args!("error creating pool {name} snapshot {snap}"), e))?;
@@ -59,7 +59,7 @@ pub async fn rollback(w: &mut Work<'_>) -> Result<(), Fail> {
     };
     // (Stock's line has the object's name there, too.)
     let text = format!("error rolling back pool {name} to snapshot {object}");
-    done.map_err(|e| Fail::Said(text + &why(e)))?;
+    done.map_err(|e| Fail::Message(text + &why(e)))?;
     let text = format!("rolled back pool {name} to snapshot {snap}\n");
     Ok(w.out.write_all(text.as_bytes())?)
 }

@@ -23,7 +23,7 @@ impl Word {
     }
     /// For numbers, and for the names of pools, snapshots and locks. Refused unless it is UTF-8.
     pub fn text(&self) -> Result<&str, Fail> {
-        escaped::require_utf8(&self.0).map_err(|e| Fail::Said(format!("rados: {e}")))
+        escaped::require_utf8(&self.0).map_err(|e| Fail::Message(format!("rados: {e}")))
     }
 }
 

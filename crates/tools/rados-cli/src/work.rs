@@ -79,14 +79,14 @@ pub fn send(
     name: impl Into<Bytes>,
     op: Op,
 ) -> impl Future<Output = Result<Answer, Errno>> + Send + 'static {
-    let ask = pool.request(name, op);
-    let answer = pool.rados.run(move |local| async move { local.ask(ask).await });
+    let request = pool.request(name, op);
+    let answer = pool.rados.run(move |local| async move { local.ask(request).await });
     async move { answer.await.ok_or(Errno::ESHUTDOWN)?.checked() }
 }
 
 /// The bytes of a file that stands for a word.
 pub fn word_of(file: &Word) -> Result<Bytes, Fail> {
-    let cannot = |e: std::io::Error| Fail::Said(format!("can't open {file}: {}", why(errno(&e))));
+    let cannot = |e: std::io::Error| Fail::Message(format!("can't open {file}: {}", why(errno(&e))));
     std::fs::read(file.path()).map(Bytes::from).map_err(cannot)
 }
 

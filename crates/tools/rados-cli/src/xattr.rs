@@ -12,7 +12,7 @@ use std::io::Read;
 pub fn stdin() -> Result<Bytes, Fail> {
     let mut value = Vec::new();
     let read = std::io::stdin().lock().read_to_end(&mut value);
-    read.map_err(|e| Fail::Said(format!("stdin: {e}")))?;
+    read.map_err(|e| Fail::Message(format!("stdin: {e}")))?;
     Ok(value.into())
 }
 

@@ -16,7 +16,7 @@ pub struct Args {
     /// The command.
     pub command: &'static Command,
     /// Words behind it.
-    places: Vec<String>,
+    positionals: Vec<String>,
     /// Values of the options: as text, and as the number that it stands for.
     options: BTreeMap<&'static str, (String, u64)>,
 }
@@ -102,7 +102,7 @@ pub fn command(words: &[String]) -> Option<(&'static Command, usize)> {
 pub fn parse(words: &[String]) -> Result<Result<Args, Fail>, Vec<String>> {
     let plain = plain_words(words);
     let Some((command, taken)) = command(&plain) else { return Err(plain) };
-    let mut args = Args { command, places: plain[taken..].to_vec(), options: BTreeMap::new() };
+    let mut args = Args { command, positionals: plain[taken..].to_vec(), options: BTreeMap::new() };
     Ok(args.read_options(words).map(|()| args))
 }
 
@@ -137,10 +137,12 @@ impl Args {
         }
         // Commands with files check their other words where they read them as names.
         if !self.command.has("path") && self.command.words != "encryption format" {
-            self.places.iter().try_for_each(|word| require_utf8(word))?;
+            self.positionals.iter().try_for_each(|word| require_utf8(word))?;
         }
-        match self.command.room() {
-            Some(room) if self.places.len() > room => Err(Fail::usage("too many arguments")),
+        match self.command.max_positionals() {
+            Some(max_positionals) if self.positionals.len() > max_positionals => {
+                Err(Fail::usage("too many arguments"))
+            }
             _ => Ok(()),
         }
     }
@@ -182,16 +184,16 @@ impl Args {
         self.options.get(name).map(|(_, number)| *number)
     }
     /// The word at a place behind the command; an empty one counts as none.
-    pub fn place(&self, at: usize) -> Option<&str> {
-        self.places.get(at).map(String::as_str).filter(|w| !w.is_empty())
+    pub fn positional(&self, at: usize) -> Option<&str> {
+        self.positionals.get(at).map(String::as_str).filter(|w| !w.is_empty())
     }
     /// All words from a place on.
-    pub fn places_from(&self, at: usize) -> &[String] {
-        self.places.get(at..).unwrap_or_default()
+    pub fn positionals_from(&self, at: usize) -> &[String] {
+        self.positionals.get(at..).unwrap_or_default()
     }
     /// The word at a place, or stock's complaint.
     pub fn need(&self, at: usize, what: &str) -> Result<&str, Fail> {
-        self.place(at).ok_or_else(|| Fail::wrong(format!("{what} was not specified")))
+        self.positional(at).ok_or_else(|| Fail::wrong(format!("{what} was not specified")))
     }
 }
 
@@ -214,22 +216,22 @@ mod tests {
             (a.command.words, a.text("pool"), a.is("long"), a.is("all")),
             ("trash list", Some("rbd"), true, true)
         );
-        assert_eq!((a.number("format"), a.place(0), a.place(1)), (Some(1), Some("x"), None));
+        assert_eq!((a.number("format"), a.positional(0), a.positional(1)), (Some(1), Some("x"), None));
         let a = line("create --size 5 a --image-feature layering,exclusive-lock --image-feature journaling")
             .unwrap();
         assert_eq!((a.number("size"), a.number("image-feature")), (Some(5 << 20), Some(0x45)));
-        assert_eq!(line("image-meta set -- a --b -c").unwrap().place(1), Some("--b"));
+        assert_eq!(line("image-meta set -- a --b -c").unwrap().positional(1), Some("--b"));
     }
 
     #[test]
     fn wrong_options_are_refused_in_stocks_words() {
-        let said = |text| line(text).unwrap_err().text;
-        assert_eq!(said("create a --size x"), "rbd: the argument for option '--size' is invalid");
-        assert_eq!(said("create a --size"), "rbd: the required argument for option '--size' is missing");
-        assert_eq!(said("create a --objct 4M"), "rbd: unrecognised option '--objct'");
-        assert_eq!(said("info a b"), "rbd: too many arguments");
+        let message = |text| line(text).unwrap_err().text;
+        assert_eq!(message("create a --size x"), "rbd: the argument for option '--size' is invalid");
+        assert_eq!(message("create a --size"), "rbd: the required argument for option '--size' is missing");
+        assert_eq!(message("create a --objct 4M"), "rbd: unrecognised option '--objct'");
+        assert_eq!(message("info a b"), "rbd: too many arguments");
         assert_eq!(
-            said("bench a --io-threads x"),
+            message("bench a --io-threads x"),
             "rbd: the argument ('x') for option '--io-threads' is invalid"
         );
         assert_eq!(parse(&["snap".to_owned()]).unwrap_err(), ["snap"]);

@@ -130,7 +130,7 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
     say(&plan.headline())?;
     say("  SEC       OPS   OPS/SEC   BYTES/SEC")?;
     let (rados, blocks) = (&image.pool().rados, image.size() / plan.size);
-    let (bytes, mut places) =
+    let (bytes, mut positions) =
         (Bytes::from(vec![rados.random() as u8; plan.size as usize]), plan.starts(image, blocks));
     let (start, mut last, mut since, mut rates) = (Instant::now(), Duration::ZERO, 0, Rates::default());
     let (mut running, mut reads, mut writes) = (JoinSet::new(), 0u64, 0u64);
@@ -139,10 +139,13 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
         if running.len() as u64 >= plan.threads {
             done(running.join_next().await, plan)?;
         }
-        let place = &mut places[(i % plan.threads) as usize];
-        let offset = *place * plan.size;
-        *place =
-            if plan.pattern == pattern::RANDOM { rados.random() % blocks } else { (*place + step) % blocks };
+        let position = &mut positions[(i % plan.threads) as usize];
+        let offset = *position * plan.size;
+        *position = if plan.pattern == pattern::RANDOM {
+            rados.random() % blocks
+        } else {
+            (*position + step) % blocks
+        };
         let (image, bytes, size) = (image.clone(), bytes.clone(), plan.size);
         if rados.random() % 100 < plan.reads {
             reads += 1;

@@ -56,9 +56,9 @@ impl Call {
     }
 
     /// The manager's answer to a command, as JSON; null if it has none.
-    pub async fn ask_manager(&self, command: Value) -> Result<Value, Fail> {
-        let teller = self.conf.teller().await.tried("rbd: couldn't connect to the cluster")?;
-        let answer = teller.manager(None, command.to_string(), Default::default()).await;
+    pub async fn mgr_command(&self, command: Value) -> Result<Value, Fail> {
+        let client = self.conf.teller().await.tried("rbd: couldn't connect to the cluster")?;
+        let answer = client.manager(None, command.to_string(), Default::default()).await;
         if answer.code < 0 {
             let (errno, prefix) = (Errno::new(-answer.code), command["prefix"].as_str().unwrap_or_default());
             return Err(Fail::new(

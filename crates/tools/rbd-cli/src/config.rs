@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use types::Errno;
 use types::options::{self, Opt};
 
-fn key(call: &Call, place: usize) -> Result<Opt, Fail> {
-    let key = call.args.need(place, "config key")?;
+fn key(call: &Call, arg_index: usize) -> Result<Opt, Fail> {
+    let key = call.args.need(arg_index, "config key")?;
     if !key.starts_with("rbd_") {
         return Err(Fail::wrong(format!("not rbd option: {key}")));
     }
@@ -60,7 +60,7 @@ fn show(call: &Call, in_image: bool, form: Form, maps: &[(&str, BTreeMap<String,
 // ---- of all clients ---------------------------------------------------------------------------------------
 
 fn who(call: &Call) -> Result<&str, Fail> {
-    let who = call.args.place(0).unwrap_or_default();
+    let who = call.args.positional(0).unwrap_or_default();
     if who == "global" || who == "client" || who.starts_with("client.") {
         return Ok(who);
     }
@@ -109,7 +109,7 @@ pub async fn global_get(call: &Call) -> Done {
 /// `rbd config global set`
 pub async fn global_set(call: &Call) -> Done {
     let (who, key) = (who(call)?, key(call, 1)?);
-    let value = call.args.place(2).unwrap_or_default();
+    let value = call.args.positional(2).unwrap_or_default();
     let set = json!({"prefix": "config set", "who": who, "name": key.name, "value": value});
     command(&call.cluster().await?, set, &format!("rbd: error setting {}", key.name)).await.map(drop)
 }
@@ -143,7 +143,7 @@ async fn pool(call: &Call) -> Result<Pool<Local>, Fail> {
     call.pool(&Names { pool, ..Names::default() }).await
 }
 /// Tells all clients that a pool's options changed.
-async fn tell_clients(pool: &Pool<Local>, failed: &str) -> Done {
+async fn notify_clients(pool: &Pool<Local>, failed: &str) -> Done {
     let now = overrides::changed_at(pool.rados.now(), &pool.rados.option(CHANGED));
     let set = json!({"prefix": "config set", "who": "global", "name": CHANGED, "value": now});
     command(&pool.rados, set, failed).await.map(drop)
@@ -163,11 +163,11 @@ pub async fn pool_set(call: &Call) -> Done {
     let failed = format!("rbd: failed to set {}", key.name);
     let pool = pool(call).await?;
     check_level(&key, false)?;
-    let value = checked(&key, call.args.place(2).unwrap_or_default()).tried(&failed)?;
+    let value = checked(&key, call.args.positional(2).unwrap_or_default()).tried(&failed)?;
     metadata::set(&pool, rbd::names::INFO, &format!("{PREFIX}{}", key.name), value.as_bytes())
         .await
         .tried(&failed)?;
-    tell_clients(&pool, &failed).await
+    notify_clients(&pool, &failed).await
 }
 /// `rbd config pool remove`
 pub async fn pool_remove(call: &Call) -> Done {
@@ -176,7 +176,7 @@ pub async fn pool_remove(call: &Call) -> Done {
     let failed = format!("rbd: failed to remove {}", key.name);
     let pool = pool(call).await?;
     metadata::remove(&pool, rbd::names::INFO, &format!("{PREFIX}{}", key.name)).await.tried(&failed)?;
-    tell_clients(&pool, &failed).await
+    notify_clients(&pool, &failed).await
 }
 /// `rbd config pool list`
 pub async fn pool_list(call: &Call) -> Done {
@@ -211,14 +211,14 @@ fn checked(key: &Opt, value: &str) -> Result<String, Errno> {
 // ---- of an image ------------------------------------------------------------------------------------------
 
 fn image(call: &Call) -> Result<(Names, usize), Fail> {
-    let mut place = 0;
-    Ok((Names::read(&call.args, IMAGE, &mut place, Snap::None, Strict::No)?, place))
+    let mut arg_index = 0;
+    Ok((Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?, arg_index))
 }
 
 /// `rbd config image get`
 pub async fn image_get(call: &Call) -> Done {
-    let (names, place) = image(call)?;
-    let key = key(call, place)?;
+    let (names, arg_index) = image(call)?;
+    let key = key(call, arg_index)?;
     call.with_image(&names, true, async |image| {
         let value = image.metadata_get(&format!("{PREFIX}{}", key.name)).await;
         say(&text(&value.map_err(not_set(key.name))?))
@@ -227,9 +227,9 @@ pub async fn image_get(call: &Call) -> Done {
 }
 /// `rbd config image set`
 pub async fn image_set(call: &Call) -> Done {
-    let (names, place) = image(call)?;
-    let key = key(call, place)?;
-    let value = call.args.need(place + 1, "image config value")?;
+    let (names, arg_index) = image(call)?;
+    let key = key(call, arg_index)?;
+    let value = call.args.need(arg_index + 1, "image config value")?;
     let failed = format!("rbd: failed to set {}", key.name);
     call.with_image(&names, false, async |image| {
         check_level(&key, true)?;
@@ -240,8 +240,8 @@ pub async fn image_set(call: &Call) -> Done {
 }
 /// `rbd config image remove`
 pub async fn image_remove(call: &Call) -> Done {
-    let (names, place) = image(call)?;
-    let key = key(call, place)?;
+    let (names, arg_index) = image(call)?;
+    let key = key(call, arg_index)?;
     call.with_image(&names, false, async |image| {
         let removed = image.metadata_remove(&format!("{PREFIX}{}", key.name)).await;
         removed.map_err(|e| Fail::new(e, format!("rbd: failed to remove {}: {}", key.name, errno_text(e))))

@@ -10,9 +10,9 @@ use rbd::Create;
 
 /// The two images: the first may have a snapshot, or must.
 fn both(call: &Call, snap: Snap) -> Result<(Names, Names), Fail> {
-    let mut place = 0;
-    let from = Names::read(&call.args, IMAGE, &mut place, snap, Strict::No)?;
-    let to = Names::read(&call.args, DEST, &mut place, Snap::None, Strict::All)?;
+    let mut arg_index = 0;
+    let from = Names::read(&call.args, IMAGE, &mut arg_index, snap, Strict::No)?;
+    let to = Names::read(&call.args, DEST, &mut arg_index, Snap::None, Strict::All)?;
     Ok((from, to))
 }
 

@@ -12,9 +12,9 @@ const PASSPHRASE_MAX: u64 = 8 << 20;
 
 /// The command.
 pub async fn format(call: &Call) -> Done {
-    let mut place = 0;
-    let names = Names::read(&call.args, IMAGE, &mut place, Snap::None, Strict::No)?;
-    let (Some(kind), file) = (call.args.place(place), call.args.place(place + 1)) else {
+    let mut arg_index = 0;
+    let names = Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
+    let (Some(kind), file) = (call.args.positional(arg_index), call.args.positional(arg_index + 1)) else {
         return Err(Fail::wrong("must specify format."));
     };
     let Some(file) = file else { return Err(Fail::wrong("must specify passphrase-file.")) };

@@ -20,12 +20,12 @@ use types::{Errno, SnapId};
 const AHEAD: usize = 10;
 
 /// The file behind `--path`, or at a place of the command line.
-pub fn path(args: &Args, place: &mut usize) -> Result<String, Fail> {
+pub fn path(args: &Args, arg_index: &mut usize) -> Result<String, Fail> {
     if let Some(path) = args.text("path").filter(|p| !p.is_empty()) {
         return Ok(path.to_owned());
     }
-    let path = args.need(*place, "path")?;
-    *place += 1;
+    let path = args.need(*arg_index, "path")?;
+    *arg_index += 1;
     Ok(path.to_owned())
 }
 
@@ -75,9 +75,9 @@ impl Target {
 
 /// `rbd export`
 pub async fn export(call: &Call) -> Done {
-    let (args, mut place) = (&call.args, 0);
-    let names = Names::read(args, IMAGE, &mut place, Snap::Maybe, Strict::No)?;
-    let path = path(args, &mut place)?;
+    let (args, mut arg_index) = (&call.args, 0);
+    let names = Names::read(args, IMAGE, &mut arg_index, Snap::Maybe, Strict::No)?;
+    let path = path(args, &mut arg_index)?;
     let failed = "rbd: export error";
     call.with_image(&names, true, async |image| {
         let mut to = Target::create(&path).tried(failed)?;
@@ -136,9 +136,9 @@ async fn with_snaps(image: &LocalImage, to: &mut Target, progress: &Progress) ->
 
 /// `rbd export-diff`
 pub async fn export_diff(call: &Call) -> Done {
-    let (args, mut place) = (&call.args, 0);
-    let names = Names::read(args, IMAGE, &mut place, Snap::Maybe, Strict::No)?;
-    let path = path(args, &mut place)?;
+    let (args, mut arg_index) = (&call.args, 0);
+    let names = Names::read(args, IMAGE, &mut arg_index, Snap::Maybe, Strict::No)?;
+    let path = path(args, &mut arg_index)?;
     let failed = "rbd: export-diff error";
     call.with_image(&names, true, async |image| {
         let mut to = Target::create(&path).tried(failed)?;

@@ -38,10 +38,10 @@ pub async fn remove(call: &Call) -> Done {
 
 /// `rbd group rename`
 pub async fn rename(call: &Call) -> Done {
-    let mut place = 0;
-    let from = Names::read(&call.args, GROUP, &mut place, Snap::None, Strict::No)?;
+    let mut arg_index = 0;
+    let from = Names::read(&call.args, GROUP, &mut arg_index, Snap::None, Strict::No)?;
     let there = Names { image: String::new(), ..from.clone() };
-    let to = there.read_over(&call.args, DEST_GROUP, &mut place, Strict::All)?;
+    let to = there.read_over(&call.args, DEST_GROUP, &mut arg_index, Strict::All)?;
     let to = to.named(DEST_GROUP, Snap::None, Strict::All)?;
     if (&from.pool, &from.namespace) != (&to.pool, &to.namespace) {
         let text = format!(
@@ -56,13 +56,13 @@ pub async fn rename(call: &Call) -> Done {
 
 /// The group and the image of `rbd group image add` and `remove`.
 fn member(call: &Call, by_id: bool) -> Result<(Names, Names), Fail> {
-    let mut place = 0;
-    let of = Names::read(&call.args, JOINED, &mut place, Snap::None, Strict::No)?;
+    let mut arg_index = 0;
+    let of = Names::read(&call.args, JOINED, &mut arg_index, Snap::None, Strict::No)?;
     if by_id {
-        let image = Names::default().read_over(&call.args, MEMBER, &mut place, Strict::No)?;
+        let image = Names::default().read_over(&call.args, MEMBER, &mut arg_index, Strict::No)?;
         return Ok((of, image));
     }
-    Ok((of, Names::read(&call.args, MEMBER, &mut place, Snap::None, Strict::No)?))
+    Ok((of, Names::read(&call.args, MEMBER, &mut arg_index, Snap::None, Strict::No)?))
 }
 
 /// `rbd group image add`
@@ -132,8 +132,8 @@ async fn members(pool: &Pool<Local>, name: &str) -> Result<Vec<(Names, u8)>, Err
     Ok(all)
 }
 
-fn named_snap(call: &Call, place: &mut usize) -> Result<Names, Fail> {
-    Names::read(&call.args, GROUP, place, Snap::Needed, Strict::Snap)
+fn named_snap(call: &Call, arg_index: &mut usize) -> Result<Names, Fail> {
+    Names::read(&call.args, GROUP, arg_index, Snap::Needed, Strict::Snap)
 }
 
 /// `rbd group snap create`. (Stock says nothing when it fails.)
@@ -185,11 +185,11 @@ pub async fn snap_remove(call: &Call) -> Done {
 
 /// `rbd group snap rename`
 pub async fn snap_rename(call: &Call) -> Done {
-    let mut place = 0;
-    let names = named_snap(call, &mut place)?;
+    let mut arg_index = 0;
+    let names = named_snap(call, &mut arg_index)?;
     let to = match call.args.text("dest-snap").filter(|s| !s.is_empty()) {
         Some(name) => name,
-        None => call.args.need(place, "destination snapshot name")?,
+        None => call.args.need(arg_index, "destination snapshot name")?,
     };
     if to.contains(['/', '@']) {
         return Err(Fail::wrong(format!("invalid snap name '{to}'")));

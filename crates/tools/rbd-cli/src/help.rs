@@ -42,7 +42,7 @@ fn all() -> String {
 }
 
 fn one(c: &Command) -> String {
-    let mut out = format!("usage: rbd {} [options] {}\n\n{}\n", c.words, c.places, c.about);
+    let mut out = format!("usage: rbd {} [options] {}\n\n{}\n", c.words, c.positionals, c.about);
     let options: Vec<String> = c
         .options()
         .filter_map(option)

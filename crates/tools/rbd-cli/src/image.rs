@@ -148,7 +148,7 @@ pub async fn remove(call: &Call) -> Done {
 }
 
 /// Why an image stays.
-pub fn not_removed(e: Errno, else_say: &str) -> Fail {
+pub fn not_removed(e: Errno, fallback: &str) -> Fail {
     let text = match e {
         Errno::ENOTEMPTY => {
             "rbd: image has snapshots - these must be deleted with 'rbd snap purge' before the image can be removed."
@@ -162,18 +162,21 @@ pub fn not_removed(e: Errno, else_say: &str) -> Fail {
         Errno::EMLINK => {
             "rbd: error: image belongs to a group\nRemove the image from the group and try again."
         }
-        e => return Fail::at(else_say, e),
+        e => return Fail::at(fallback, e),
     };
     Fail::new(e, text)
 }
 
 /// `rbd rename`
 pub async fn rename(call: &Call) -> Done {
-    let mut place = 0;
-    let from = Names::read(&call.args, IMAGE, &mut place, Snap::None, Strict::No)?;
+    let mut arg_index = 0;
+    let from = Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
     let there = Names { pool: from.pool.clone(), namespace: from.namespace.clone(), ..Names::default() };
-    let to =
-        there.read_over(&call.args, DEST, &mut place, Strict::All)?.named(DEST, Snap::None, Strict::All)?;
+    let to = there.read_over(&call.args, DEST, &mut arg_index, Strict::All)?.named(
+        DEST,
+        Snap::None,
+        Strict::All,
+    )?;
     if from.pool != to.pool {
         let text = format!(
             "mv/rename across pools not supported\nsource pool: {} dest pool: {}",
@@ -211,9 +214,9 @@ pub async fn resize(call: &Call) -> Done {
 
 /// `rbd feature enable`, `rbd feature disable`
 pub async fn feature(call: &Call, on: bool) -> Done {
-    let mut place = 0;
-    let names = Names::read(&call.args, IMAGE, &mut place, Snap::None, Strict::No)?;
-    let wanted = call.args.places_from(place);
+    let mut arg_index = 0;
+    let names = Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
+    let wanted = call.args.positionals_from(arg_index);
     if wanted.is_empty() {
         return Err(Fail::wrong("at least one feature name must be specified"));
     }

@@ -123,7 +123,7 @@ impl Writes {
             None => Ok(()),
         }
     }
-    async fn room(&mut self) -> Result<(), Errno> {
+    async fn wait_for_slot(&mut self) -> Result<(), Errno> {
         self.has_begun = true;
         if self.running.len() >= AT_ONCE { self.next().await } else { Ok(()) }
     }
@@ -133,7 +133,7 @@ impl Writes {
             let (at, image) = (offset + start as u64, self.image.clone());
             if !is_zero {
                 let part = bytes.slice(start..end);
-                self.room().await?;
+                self.wait_for_slot().await?;
                 self.running.spawn_local(async move { image.write(at, part).await });
             } else if zeros {
                 self.zero(at, (end - start) as u64).await?;
@@ -142,7 +142,7 @@ impl Writes {
         Ok(())
     }
     async fn zero(&mut self, offset: u64, length: u64) -> Result<(), Errno> {
-        self.room().await?;
+        self.wait_for_slot().await?;
         let image = self.image.clone();
         self.running.spawn_local(async move { image.write_zeroes(offset, length).await });
         Ok(())
@@ -164,12 +164,12 @@ impl Writes {
 
 /// The new image's names. An older way to say them is allowed as well: `--image`, `--pool`, or the file's
 /// name.
-fn new_names(call: &Call, path: &str, place: &mut usize) -> Result<Names, Fail> {
+fn new_names(call: &Call, path: &str, arg_index: &mut usize) -> Result<Names, Fail> {
     let args = &call.args;
     let file = path.rsplit('/').next().unwrap_or(path);
     let old = args.text("image").unwrap_or(file);
     let there = Names { pool: args.text("pool").unwrap_or_default().to_owned(), ..Names::default() };
-    let mut names = there.read_over(args, DEST, place, Strict::All)?;
+    let mut names = there.read_over(args, DEST, arg_index, Strict::All)?;
     if names.image.is_empty() {
         let unfit = |e| Fail::wrong(format!("{e}: name the destination image"));
         escaped::require_utf8(old).map_err(unfit)?.clone_into(&mut names.image);
@@ -179,9 +179,9 @@ fn new_names(call: &Call, path: &str, place: &mut usize) -> Result<Names, Fail> 
 
 /// `rbd import`
 pub async fn import(call: &Call) -> Done {
-    let (args, mut place) = (&call.args, 0);
-    let path = path(args, &mut place)?;
-    let names = new_names(call, &path, &mut place)?;
+    let (args, mut arg_index) = (&call.args, 0);
+    let path = path(args, &mut arg_index)?;
+    let names = new_names(call, &path, &mut arg_index)?;
     let pool = call.pool(&names).await?;
     let how = how(call, &pool, None).await?;
     let failed = "rbd: import failed";
@@ -325,9 +325,9 @@ async fn skip(source: &mut Source, mut length: u64) -> Result<(), Errno> {
 
 /// `rbd import-diff`
 pub async fn import_diff(call: &Call) -> Done {
-    let (args, mut place) = (&call.args, 0);
-    let path = path(args, &mut place)?;
-    let names = Names::read(args, IMAGE, &mut place, Snap::None, Strict::No)?;
+    let (args, mut arg_index) = (&call.args, 0);
+    let path = path(args, &mut arg_index)?;
+    let names = Names::read(args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
     let failed = "rbd: import-diff failed";
     let piece = args.number("sparse-size").unwrap_or(PIECE);
     call.with_image(&names, false, async |image| {

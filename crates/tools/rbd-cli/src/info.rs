@@ -82,15 +82,15 @@ impl Sheet {
 
 /// The command.
 pub async fn info(call: &Call) -> Done {
-    let (args, mut place) = (&call.args, 0);
+    let (args, mut arg_index) = (&call.args, 0);
     let by_id = args.is("image-id");
     let names = if by_id {
-        if args.place(0).is_some() || args.is("image") {
+        if args.positional(0).is_some() || args.is("image") {
             return Err(Fail::wrong("trying to access image using both name and id. "));
         }
-        Names::default().read_over(args, IMAGE, &mut place, Strict::No)?
+        Names::default().read_over(args, IMAGE, &mut arg_index, Strict::No)?
     } else {
-        Names::read(args, IMAGE, &mut place, Snap::Maybe, Strict::No)?
+        Names::read(args, IMAGE, &mut arg_index, Snap::Maybe, Strict::No)?
     };
     let form = Form::read(args)?;
     call.with_image(&names, true, async |image| {

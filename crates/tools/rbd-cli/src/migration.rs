@@ -19,9 +19,9 @@ pub async fn prepare(call: &Call) -> Done {
         let text = "rbd: imports by migration are not in loligo's rbd (`rbd import` and `rbd deep cp` are)";
         return Err(Fail::new(Errno::EOPNOTSUPP, text));
     }
-    let mut place = 0;
-    let from = Names::read(args, IMAGE, &mut place, Snap::None, Strict::No)?;
-    let to = Names::default().read_over(args, DEST, &mut place, Strict::All)?;
+    let mut arg_index = 0;
+    let from = Names::read(args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
+    let to = Names::default().read_over(args, DEST, &mut arg_index, Strict::All)?;
     let to = to.checked(DEST, Snap::None, Strict::All)?;
     let (source, target) = (call.pool(&from).await?, call.pool(&to).await?);
     let failed = explain("rbd: preparing migration failed");

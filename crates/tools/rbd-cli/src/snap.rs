@@ -24,7 +24,7 @@ fn image_or_id(call: &Call) -> Result<Names, Fail> {
     if !call.args.is("image-id") {
         return named(call);
     }
-    if call.args.is("image") || call.args.place(0).is_some() {
+    if call.args.is("image") || call.args.positional(0).is_some() {
         return Err(Fail::wrong("trying to access image using both name and id. "));
     }
     Names::default().read_over(&call.args, IMAGE, &mut 0, Strict::No)
@@ -241,10 +241,10 @@ pub async fn unprotect(call: &Call) -> Done {
 
 /// `rbd snap rename`
 pub async fn rename(call: &Call) -> Done {
-    let mut place = 0;
-    let mut from = Names::read(&call.args, IMAGE, &mut place, Snap::Needed, Strict::No)?;
+    let mut arg_index = 0;
+    let mut from = Names::read(&call.args, IMAGE, &mut arg_index, Snap::Needed, Strict::No)?;
     let there = Names { snap: String::new(), image: String::new(), ..from.clone() };
-    let to = there.read_over(&call.args, DEST, &mut place, Strict::Snap)?.named(
+    let to = there.read_over(&call.args, DEST, &mut arg_index, Strict::Snap)?.named(
         DEST,
         Snap::Needed,
         Strict::Snap,

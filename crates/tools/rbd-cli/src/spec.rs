@@ -121,11 +121,11 @@ impl Names {
     pub fn read(
         args: &Args,
         keys: Keys,
-        place: &mut usize,
+        arg_index: &mut usize,
         snap: Snap,
         strict: Strict,
     ) -> Result<Names, Fail> {
-        Names::default().read_over(args, keys, place, strict)?.named(keys, snap, strict)
+        Names::default().read_over(args, keys, arg_index, strict)?.named(keys, snap, strict)
     }
     /// The names, if there is an image, and they are allowed.
     pub fn named(self, keys: Keys, snap: Snap, strict: Strict) -> Result<Names, Fail> {
@@ -140,7 +140,7 @@ impl Names {
         self,
         args: &Args,
         keys: Keys,
-        place: &mut usize,
+        arg_index: &mut usize,
         strict: Strict,
     ) -> Result<Names, Fail> {
         let mut names = self;
@@ -157,8 +157,8 @@ impl Names {
                 names.set(&given, strict)?;
             }
         } else {
-            let spec = args.place(*place).unwrap_or_default();
-            *place += 1;
+            let spec = args.positional(*arg_index).unwrap_or_default();
+            *arg_index += 1;
             if !spec.is_empty() {
                 names.set(spec, strict)?;
             }
@@ -193,13 +193,13 @@ impl Names {
     }
 
     /// A pool and a namespace, `pool[/namespace]`, for commands about all that is in there.
-    pub fn read_pool(args: &Args, place: &mut usize) -> Result<Names, Fail> {
+    pub fn read_pool(args: &Args, arg_index: &mut usize) -> Result<Names, Fail> {
         let mut names =
             Names { namespace: args.text("namespace").unwrap_or_default().to_owned(), ..Names::default() };
         if let Some(pool) = args.text("pool") {
             pool.clone_into(&mut names.pool);
-        } else if let Some(spec) = args.place(*place) {
-            *place += 1;
+        } else if let Some(spec) = args.positional(*arg_index) {
+            *arg_index += 1;
             match spec.rsplit_once('/') {
                 Some((pool, namespace)) => {
                     pool.clone_into(&mut names.pool);
@@ -245,13 +245,13 @@ mod tests {
         let a = names("info p/n/a@s", Snap::Maybe, Strict::No).unwrap();
         let b = names("info --pool p --namespace n --image a --snap s", Snap::Maybe, Strict::No).unwrap();
         assert_eq!(a, b);
-        let said = |text, snap| names(text, snap, Strict::All).unwrap_err().text;
-        assert_eq!(said("create", Snap::None), "rbd: image name was not specified");
+        let message = |text, snap| names(text, snap, Strict::All).unwrap_err().text;
+        assert_eq!(message("create", Snap::None), "rbd: image name was not specified");
         assert_eq!(
-            said("create a@s", Snap::None),
+            message("create a@s", Snap::None),
             "rbd: snapshot name specified for a command that doesn't use it"
         );
-        assert_eq!(said("snap create a", Snap::Needed), "rbd: snapshot name was not specified");
-        assert_eq!(said("create a/b/c/d", Snap::None), "rbd: invalid spec 'a/b/c/d'");
+        assert_eq!(message("snap create a", Snap::Needed), "rbd: snapshot name was not specified");
+        assert_eq!(message("create a/b/c/d", Snap::None), "rbd: invalid spec 'a/b/c/d'");
     }
 }

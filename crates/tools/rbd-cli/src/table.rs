@@ -136,7 +136,7 @@ pub struct Command {
     /// The same, shorter; empty without.
     pub alias: &'static str,
     /// Words that follow. `...` at the end: any number.
-    pub places: &'static str,
+    pub positionals: &'static str,
     /// Names of its options. `IMAGE`, `SNAP`, `DEST`, `CREATE` and `FORMAT` stand for several.
     options: &'static [&'static str],
     /// Its purpose, for the help.
@@ -163,8 +163,8 @@ impl Command {
         self.options().any(|o| o == name)
     }
     /// Words that may stand behind the command; `None` for any number.
-    pub fn room(&self) -> Option<usize> {
-        (!self.places.ends_with("...")).then(|| self.places.split_whitespace().count())
+    pub fn max_positionals(&self) -> Option<usize> {
+        (!self.positionals.ends_with("...")).then(|| self.positionals.split_whitespace().count())
     }
     /// True when a command line begins with it, by either of its names. Gives the words that it took.
     pub fn matches(&self, words: &[String]) -> Option<usize> {
@@ -186,7 +186,7 @@ const fn cmd(
     options: &'static [&'static str],
     about: &'static str,
 ) -> Command {
-    Command { words, alias, places, options, about }
+    Command { words, alias, positionals: places, options, about }
 }
 
 /// All commands that are here, in the order of the help.

@@ -21,8 +21,8 @@ struct Report<'a> {
 
 /// `rbd disk-usage`
 pub async fn disk_usage(call: &Call) -> Done {
-    let (args, mut place) = (&call.args, 0);
-    let names = Names::default().read_over(args, IMAGE, &mut place, Strict::No)?;
+    let (args, mut arg_index) = (&call.args, 0);
+    let names = Names::default().read_over(args, IMAGE, &mut arg_index, Strict::No)?;
     let names = names.checked(IMAGE, Snap::Maybe, Strict::No)?;
     if names.image.is_empty() && args.is("from-snap") {
         return Err(Fail::wrong("image name was not specified"));

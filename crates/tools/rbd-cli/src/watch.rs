@@ -22,7 +22,7 @@ pub async fn watch(call: &Call) -> Done {
         let enter = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
         tokio::select! {
             _ = enter => {}
-            heard = hear(image, &names.image, &watched) => heard.tried("rbd: watch failed")?,
+            heard = receive_notifies(image, &names.image, &watched) => heard.tried("rbd: watch failed")?,
         }
         pool.unwatch(header, watched.id).await.tried("rbd: unwatch failed")
     })
@@ -30,7 +30,7 @@ pub async fn watch(call: &Call) -> Done {
 }
 
 /// Says what comes, until the watch ends.
-async fn hear(image: &LocalImage, name: &str, watched: &Watched) -> Result<(), Errno> {
+async fn receive_notifies(image: &LocalImage, name: &str, watched: &Watched) -> Result<(), Errno> {
     while let Some(event) = watched.next().await {
         let cookie = watched.id.0;
         match event {

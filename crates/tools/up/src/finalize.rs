@@ -23,7 +23,7 @@ pub struct FinalizeArgs {
     dry_run: bool,
 }
 
-async fn ask(mon: &Commander, prefix: &str) -> anyhow::Result<bytes::Bytes> {
+async fn mon_command(mon: &Commander, prefix: &str) -> anyhow::Result<bytes::Bytes> {
     let answer = mon.command(json!({"prefix": prefix, "format": "json"}), Vec::new().into()).await?;
     ensure!(answer.code == 0, "the monitors refuse `{prefix}`: {}", answer.outs);
     Ok(answer.outbl)
@@ -32,7 +32,8 @@ async fn ask(mon: &Commander, prefix: &str) -> anyhow::Result<bytes::Bytes> {
 async fn statuses(mon: Option<&Commander>, api: Option<&Api>) -> anyhow::Result<Vec<(&'static str, Status)>> {
     let mut all = Vec::new();
     if let Some(mon) = mon {
-        let status = ask(mon, "format-level status").await.context("do the monitors run this program?")?;
+        let status =
+            mon_command(mon, "format-level status").await.context("do the monitors run this program?")?;
         all.push(("storage", serde_json::from_slice(&status)?));
     }
     if let Some(api) = api {
@@ -54,7 +55,7 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
     if cloud.as_ref().is_none_or(|c| c.ceph_conf.is_none()) {
         let runs =
             layout.ids("mon").iter().any(|id| process::running(&layout, &format!("mon.{id}")).is_some());
-        ensure!(runs, "no monitor runs in {0}: loligo up --dir {0}", crate::shell::word(&layout.dir));
+        ensure!(runs, "no monitor runs in {0}: loligo up --dir {0}", crate::shell::quote(&layout.dir));
         mon = Some(monitors::connect(&layout, &layout.conf()).await?);
     }
     if let Some(cloud) = &cloud {
@@ -66,7 +67,7 @@ async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
             status.check().with_context(|| format!("nothing is finalized: {part}"))?;
         }
         if let Some(mon) = &mon {
-            ask(mon, "format-level finalize").await?;
+            mon_command(mon, "format-level finalize").await?;
         }
         if let Some(api) = &api {
             api.finalize().await?;

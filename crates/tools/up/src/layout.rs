@@ -272,8 +272,11 @@ mod tests {
         assert!(!l.is_new().unwrap(), "a cluster");
         // Somebody else's configuration, as in /etc/ceph.
         fs::remove_file(l.mon_keyring()).unwrap();
-        let said = l.is_new().unwrap_err().to_string();
-        assert!(said.contains("neither empty nor a cluster") && said.contains("ceph.conf"), "{said}");
+        let message = l.is_new().unwrap_err().to_string();
+        assert!(
+            message.contains("neither empty nor a cluster") && message.contains("ceph.conf"),
+            "{message}"
+        );
         fs::remove_file(l.conf()).unwrap();
         fs::write(dir.path().join("log/syslog"), "x").unwrap();
         assert!(l.is_new().unwrap_err().to_string().contains("(it has log)"), "a folder of ours, but in use");

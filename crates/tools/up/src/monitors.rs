@@ -1,7 +1,7 @@
 //! The administrator's session with monitors that may still be starting.
 
 use crate::layout::Layout;
-use crate::process::{self, PATIENCE};
+use crate::process::{self, TIMEOUT};
 use anyhow::{Context, bail, ensure};
 use cephx::AuthName;
 use monc::Commander;
@@ -17,7 +17,7 @@ pub fn config(conf: &Path) -> anyhow::Result<Config> {
 
 /// Logs in at the cluster of a `ceph.conf`. It gives up early when one of the folder's monitors dies.
 pub async fn connect(layout: &Layout, conf: &Path) -> anyhow::Result<Commander> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let name = AuthName::parse("client.admin").context("entity")?;
     let config = config(conf)?;
     loop {
@@ -29,7 +29,7 @@ pub async fn connect(layout: &Layout, conf: &Path) -> anyhow::Result<Commander> 
                 for id in layout.ids("mon") {
                     let daemon = format!("mon.{id}");
                     if process::gone(layout, &daemon) {
-                        bail!("{daemon} died:\n{}", process::last_words(layout, &daemon));
+                        bail!("{daemon} died:\n{}", process::log_tail(layout, &daemon));
                     }
                 }
                 ensure!(Instant::now() < deadline, "no monitor answers: {e:#}");
@@ -40,7 +40,7 @@ pub async fn connect(layout: &Layout, conf: &Path) -> anyhow::Result<Commander> 
 }
 
 /// The output of a command that must succeed.
-pub async fn ask(mon: &Commander, command: serde_json::Value) -> anyhow::Result<String> {
+pub async fn mon_command(mon: &Commander, command: serde_json::Value) -> anyhow::Result<String> {
     let answer = mon.command(command.clone(), Vec::new().into()).await?;
     ensure!(answer.code == 0, "Ceph refuses {command}: {}", answer.outs);
     Ok(String::from_utf8_lossy(&answer.outbl).into_owned())

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// A daemon may take so long to answer.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// A daemon that is asked to stop is killed after so long.
 const GRACE: Duration = Duration::from_secs(10);
 /// A daemon exits within so long after it has removed its pid file.
@@ -160,7 +160,7 @@ pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Co
         progress.step(&format!("{daemon} runs already (pid {pid})"));
         return Ok(());
     }
-    wait_for_end(layout, daemon, PATIENCE);
+    wait_for_end(layout, daemon, TIMEOUT);
     let path = layout.dir.join("log").join(format!("{daemon}.out"));
     let out = fs::OpenOptions::new().create(true).append(true).open(&path)?;
     command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out).process_group(0);
@@ -201,7 +201,7 @@ pub fn mkfs(layout: &Layout, kind: &str, id: &str, args: &[&std::ffi::OsStr]) ->
 }
 
 /// What the daemon said before it died, for the error message.
-pub fn last_words(layout: &Layout, daemon: &str) -> String {
+pub fn log_tail(layout: &Layout, daemon: &str) -> String {
     let tail = |path: std::path::PathBuf| -> Option<String> {
         let text = fs::read_to_string(path).ok()?;
         let lines: Vec<&str> = text.lines().rev().take(5).collect();

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// A path as one word of a shell.
-pub(crate) fn word(path: impl AsRef<Path>) -> String {
+pub(crate) fn quote(path: impl AsRef<Path>) -> String {
     let text = path.as_ref().to_string_lossy();
     if text.chars().all(|c| c.is_alphanumeric() || "_-+.,:/@%".contains(c)) {
         return text.into_owned();
@@ -18,11 +18,11 @@ mod tests {
 
     #[test]
     fn a_shell_reads_the_word_as_the_path() {
-        assert_eq!(word("/srv/büro-1"), "/srv/büro-1");
+        assert_eq!(quote("/srv/büro-1"), "/srv/büro-1");
         for path in ["my cluster", "it's", "a&b (old)", "$HOME", "~", "*", "a\\b", "\"`x`\"!"] {
-            let said =
-                Command::new("sh").arg("-c").arg(format!("printf %s {}", word(path))).output().unwrap();
-            assert_eq!(String::from_utf8_lossy(&said.stdout), path);
+            let output =
+                Command::new("sh").arg("-c").arg(format!("printf %s {}", quote(path))).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout), path);
         }
     }
 }

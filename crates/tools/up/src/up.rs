@@ -5,7 +5,7 @@
 
 use crate::layout::{DASHBOARD, Layout, S3};
 use crate::monitors;
-use crate::process::{self, PATIENCE};
+use crate::process::{self, TIMEOUT};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
 use crate::{up_dashboard, up_fs, up_s3, up_steward};
@@ -78,7 +78,7 @@ impl UpArgs {
     }
 
     /// How many OSDs the cluster is to have, where that was said.
-    fn wanted_osds(&self) -> Option<usize> {
+    fn requested_osds(&self) -> Option<usize> {
         if self.no_osds { Some(0) } else { self.osds }
     }
 
@@ -116,7 +116,7 @@ impl UpArgs {
         if let Some(n) = self.mons {
             ensure!(n == mons, "--mons {n}: the cluster has {mons} already, and `up` does not change that");
         }
-        if let Some(n) = self.wanted_osds() {
+        if let Some(n) = self.requested_osds() {
             ensure!(n >= osds, "{n} OSDs are wanted: the cluster has {osds}, and `up` takes none away");
         }
         if let Some(p) = self.port {
@@ -240,9 +240,9 @@ const PASSING: &[&str] =
 
 /// Waits until as many OSDs are up as run here, and nothing is wrong that waiting can heal.
 async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> anyhow::Result<()> {
-    let wanted = layout.ids("osd").len();
-    let deadline = Instant::now() + PATIENCE;
-    let mut said = String::new();
+    let expected = layout.ids("osd").len();
+    let deadline = Instant::now() + TIMEOUT;
+    let mut output = String::new();
     loop {
         let answer = mon
             .command(serde_json::json!({ "prefix": "status", "format": "json" }), Vec::new().into())
@@ -250,24 +250,24 @@ async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> 
         let status: serde_json::Value = serde_json::from_slice(&answer.outbl).unwrap_or_default();
         let up = status["osdmap"]["num_up_osds"].as_u64().unwrap_or(0);
         let health = status["health"]["status"].as_str().unwrap_or("?").to_owned();
-        let line = format!("{up} of {wanted} OSDs up, {health}");
-        if line != said {
+        let line = format!("{up} of {expected} OSDs up, {health}");
+        if line != output {
             progress.step(&line);
-            said = line;
+            output = line;
         }
         let passing = PASSING.iter().any(|check| !status["health"]["checks"][*check].is_null());
-        if up as usize >= wanted && health != "?" && !passing {
+        if up as usize >= expected && health != "?" && !passing {
             return Ok(());
         }
         for id in layout.ids("osd") {
             let daemon = format!("osd.{id}");
             if process::gone(layout, &daemon) {
-                bail!("{daemon} died:\n{}", process::last_words(layout, &daemon));
+                bail!("{daemon} died:\n{}", process::log_tail(layout, &daemon));
             }
         }
         if Instant::now() > deadline {
             let checks = serde_json::to_string(&status["health"]["checks"]).unwrap_or_default();
-            bail!("after {PATIENCE:?}: {said}: {checks}");
+            bail!("after {TIMEOUT:?}: {output}: {checks}");
         }
         tokio::time::sleep(Duration::from_millis(15)).await;
     }
@@ -276,7 +276,7 @@ async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> 
 async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow::Result<()> {
     let is_new = layout.is_new()?;
     if is_new {
-        create(layout, args, args.wanted_osds().unwrap_or(3))?;
+        create(layout, args, args.requested_osds().unwrap_or(3))?;
         progress.step(&format!("new cluster in {}", layout.dir.display()));
     } else {
         args.check_against(layout)?;
@@ -287,13 +287,13 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
     let mon = monitors::connect(layout, &layout.conf()).await?;
     progress.step("the monitors answer");
     let there = layout.ids("osd").len();
-    let wanted = args.wanted_osds().unwrap_or(if is_new { 3 } else { there });
+    let desired = args.requested_osds().unwrap_or(if is_new { 3 } else { there });
     for id in layout.ids("osd") {
         process::start_daemon(layout, progress, "osd", &id)?;
     }
-    if wanted > there {
-        let size = osd_size_bytes(args, layout, wanted - there)?;
-        for _ in there..wanted {
+    if desired > there {
+        let size = osd_size_bytes(args, layout, desired - there)?;
+        for _ in there..desired {
             let id = add_osd(layout, args, &mon, size).await?;
             process::start_daemon(layout, progress, "osd", &id)?;
         }
@@ -325,7 +325,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         code.check(1, args.osds.or(there).unwrap_or(3))
             .map_err(|why| anyhow::anyhow!("--erasure-code: {why}"))?;
     }
-    let mut cloud = Settings::wanted(&layout, &args.cloud)?;
+    let mut cloud = Settings::desired(&layout, &args.cloud)?;
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
     ensure!(!args.s3 || other_cluster.is_none(), "--s3: this folder has a cloud on another cluster");
@@ -343,7 +343,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         up_cloud::up(&layout, &progress, settings, &args.cloud).await?;
     }
     let mut gateway = None;
-    if args.s3 || up_s3::is_wanted(&layout) {
+    if args.s3 || up_s3::is_enabled(&layout) {
         gateway = Some(up_s3::start(&layout, &progress, cloud.is_some()).await?);
     }
     let mut page = None;
@@ -352,7 +352,7 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
         let started = up_dashboard::start(&layout, &progress).await;
         page = started.inspect_err(|e| progress.step(&format!("no web page: {e:#}"))).ok();
     }
-    if args.steward || up_steward::is_wanted(&layout) {
+    if args.steward || up_steward::is_enabled(&layout) {
         let servers = [(S3, gateway.as_deref()), (DASHBOARD, page.as_deref())];
         up_steward::start(&layout, &progress, cloud.is_some(), &servers).await?;
     }
@@ -360,24 +360,24 @@ async fn run(args: UpArgs) -> anyhow::Result<()> {
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
     say::line(&format!(
         "  export CEPH_CONF={}",
-        shell::word(other_cluster.unwrap_or_else(|| layout.conf()))
+        shell::quote(other_cluster.unwrap_or_else(|| layout.conf()))
     ))?;
     say::line("  ceph -s")?;
-    up_fs::say_next(&layout)?;
-    up_s3::say_next(&layout)?;
+    up_fs::print_next_steps(&layout)?;
+    up_s3::print_next_steps(&layout)?;
     if let Some(settings) = &cloud {
-        up_cloud::say_next(&layout, settings, &args.cloud)?;
+        up_cloud::print_next_steps(&layout, settings, &args.cloud)?;
     } else if let Some(url) = page {
         let login = "as client.admin, with the key of `ceph auth get-key client.admin`";
         say::line(&format!("  # in a browser: {url} {login}"))?;
     }
-    say::line(&format!("  loligo down --dir {}", shell::word(relative(&layout.dir))))?;
+    say::line(&format!("  loligo down --dir {}", shell::quote(relative(&layout.dir))))?;
     Ok(())
 }
 
 fn relative(dir: &Path) -> PathBuf {
-    let here = std::env::current_dir().ok();
-    here.and_then(|h| dir.strip_prefix(h).ok().map(Path::to_owned))
+    let cwd = std::env::current_dir().ok();
+    cwd.and_then(|h| dir.strip_prefix(h).ok().map(Path::to_owned))
         .filter(|p| !p.as_os_str().is_empty())
         .unwrap_or_else(|| dir.to_owned())
 }
@@ -432,8 +432,8 @@ mod tests {
             ("--port 70000", "invalid value"),
             ("--journal /proc/version", "is no folder"),
         ] {
-            let said = check(bad).unwrap_err();
-            assert!(said.contains(why), "{bad}: {said}");
+            let message = check(bad).unwrap_err();
+            assert!(message.contains(why), "{bad}: {message}");
         }
     }
 }

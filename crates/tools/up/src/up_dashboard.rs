@@ -1,7 +1,7 @@
 //! The web page of a cluster without a cloud: `loligo dashboard`, at a free port of loopback.
 
 use crate::layout::{DASHBOARD, Layout};
-use crate::process::{self, PATIENCE};
+use crate::process::{self, TIMEOUT};
 use anyhow::{bail, ensure};
 use runtime::say::Progress;
 use std::fs;
@@ -16,7 +16,7 @@ pub async fn start(layout: &Layout, progress: &Progress) -> anyhow::Result<Strin
     let path = home.join("url");
     let url = || fs::read_to_string(&path).ok().and_then(|url| Some(url.strip_suffix('\n')?.to_owned()));
     if process::running(layout, DASHBOARD).is_none() {
-        process::wait_for_end(layout, DASHBOARD, PATIENCE);
+        process::wait_for_end(layout, DASHBOARD, TIMEOUT);
         let last = url().and_then(|url| url.rsplit_once(':')?.1.split('/').next()?.parse::<u16>().ok());
         let port = last.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).unwrap_or(0);
         fs::create_dir_all(&home)?;
@@ -26,14 +26,14 @@ pub async fn start(layout: &Layout, progress: &Progress) -> anyhow::Result<Strin
         command.arg("--dir").arg(&home).arg("--end-with").arg(layout.dir.join("run"));
         process::start_service(layout, progress, DASHBOARD, command)?;
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match url() {
             Some(url) => return Ok(url),
             None if process::gone(layout, DASHBOARD) => {
-                bail!("it has ended: {}", process::last_words(layout, DASHBOARD))
+                bail!("it has ended: {}", process::log_tail(layout, DASHBOARD))
             }
-            None => ensure!(Instant::now() < deadline, "it does not listen after {PATIENCE:?}"),
+            None => ensure!(Instant::now() < deadline, "it does not listen after {TIMEOUT:?}"),
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

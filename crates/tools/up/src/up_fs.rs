@@ -1,8 +1,8 @@
 //! `loligo up --fs`: a file system with two MDS daemons. Every step is repeatable.
 
 use crate::layout::Layout;
-use crate::monitors::ask;
-use crate::process::{self, PATIENCE};
+use crate::monitors::mon_command;
+use crate::process::{self, TIMEOUT};
 use anyhow::ensure;
 use monc::Commander;
 use runtime::say::{self, Progress};
@@ -17,7 +17,7 @@ const POOLS: [(&str, u32); 2] = [("cephfs.cephfs.meta", 16), ("cephfs.cephfs.dat
 const DAEMONS: [&str; 2] = ["a", "b"];
 
 async fn fs_dump(mon: &Commander) -> anyhow::Result<Value> {
-    Ok(serde_json::from_str(&ask(mon, json!({"prefix": "fs dump", "format": "json"})).await?)?)
+    Ok(serde_json::from_str(&mon_command(mon, json!({"prefix": "fs dump", "format": "json"})).await?)?)
 }
 
 fn mds_maps(dump: &Value) -> impl Iterator<Item = &Value> {
@@ -32,10 +32,13 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
     }
     if !mds_maps(&fs_dump(mon).await?).any(|map| map["fs_name"] == NAME) {
         for (pool, pgs) in POOLS {
-            ask(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": pgs})).await?;
+            mon_command(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": pgs})).await?;
         }
-        ask(mon, json!({"prefix": "fs new", "fs_name": NAME, "metadata": POOLS[0].0, "data": POOLS[1].0}))
-            .await?;
+        mon_command(
+            mon,
+            json!({"prefix": "fs new", "fs_name": NAME, "metadata": POOLS[0].0, "data": POOLS[1].0}),
+        )
+        .await?;
     }
     for id in DAEMONS {
         let home = layout.data("mds", id);
@@ -43,7 +46,8 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
             let caps = ["mon", "profile mds", "mgr", "profile mds", "osd", "allow rwx", "mds", "allow *"];
             let entity = format!("mds.{id}");
             let keyring =
-                ask(mon, json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps})).await?;
+                mon_command(mon, json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps}))
+                    .await?;
             fs::create_dir_all(&home)?;
             write_secret(&home.join("keyring"), &keyring)?;
         }
@@ -55,7 +59,7 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
 /// its predecessor counts, too: those may be gone for good.
 pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) -> anyhow::Result<()> {
     const SETTLED: [&str; 4] = ["up:active", "up:standby", "up:standby-replay", "up:reconnect"];
-    let (ids, deadline) = (layout.ids("mds"), Instant::now() + PATIENCE);
+    let (ids, deadline) = (layout.ids("mds"), Instant::now() + TIMEOUT);
     if ids.is_empty() {
         return Ok(());
     }
@@ -75,23 +79,23 @@ pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) 
         };
         let is_assigning = mds_maps(&dump).any(wants_daemon) && dump["standbys"] != json!([]);
         if ids.iter().all(has_booted) && infos.iter().all(is_settled) && !is_assigning {
-            progress.step(ask(mon, json!({"prefix": "mds stat"})).await?.trim());
+            progress.step(mon_command(mon, json!({"prefix": "mds stat"})).await?.trim());
             return Ok(());
         }
         for daemon in ids.iter().map(|id| format!("mds.{id}")) {
             ensure!(
                 !process::gone(layout, &daemon),
                 "{daemon} died:\n{}",
-                process::last_words(layout, &daemon)
+                process::log_tail(layout, &daemon)
             );
         }
-        ensure!(Instant::now() < deadline, "after {PATIENCE:?}, no MDS is active: see `ceph fs status`");
+        ensure!(Instant::now() < deadline, "after {TIMEOUT:?}, no MDS is active: see `ceph fs status`");
         tokio::time::sleep(Duration::from_millis(15)).await;
     }
 }
 
 /// Says how to mount the file system, if the folder has one.
-pub fn say_next(layout: &Layout) -> anyhow::Result<()> {
+pub fn print_next_steps(layout: &Layout) -> anyhow::Result<()> {
     if !layout.ids("mds").is_empty() {
         say::line("  ceph-fuse /mnt    # from the package ceph-fuse; `umount /mnt` before `loligo down`")?;
     }

@@ -2,7 +2,7 @@
 //! repeatable.
 
 use crate::layout::{Layout, S3};
-use crate::process::{self, PATIENCE};
+use crate::process::{self, TIMEOUT};
 use crate::{monitors, shell};
 use anyhow::{Context, ensure};
 use runtime::say::{self, Progress};
@@ -40,7 +40,7 @@ async fn restore_master_key(
 }
 
 /// True once an `up` has had `--s3`.
-pub fn is_wanted(layout: &Layout) -> bool {
+pub fn is_enabled(layout: &Layout) -> bool {
     layout.home(S3).is_dir()
 }
 
@@ -48,7 +48,8 @@ async fn create(layout: &Layout, cluster: &s3::Cluster) -> anyhow::Result<()> {
     let session = cluster.init(None, None).await?;
     write_secret(&master_key_file(layout), &session.master_key())?;
     let mon = monitors::connect(layout, &layout.conf()).await?;
-    let keyring = monitors::ask(&mon, json!({"prefix": "auth get", "entity": s3::GATEWAY_USER})).await?;
+    let keyring =
+        monitors::mon_command(&mon, json!({"prefix": "auth get", "entity": s3::GATEWAY_USER})).await?;
     write_secret(&layout.home(S3).join("keyring"), &keyring)?;
     let user = match session.admin("user info", &[("uid", USER)]).await {
         Ok(user) => user,
@@ -80,7 +81,7 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         tls::client_files::variable(&text, "AWS_ENDPOINT_URL").context("s3rc exports no AWS_ENDPOINT_URL")?;
     let address = url.trim_start_matches("http://");
     if process::running(layout, S3).is_none() {
-        process::wait_for_end(layout, S3, PATIENCE);
+        process::wait_for_end(layout, S3, TIMEOUT);
         layout.link_former_pid_file(S3)?;
         let mut command = process::this_program()?;
         command
@@ -90,10 +91,10 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         process::start_service(layout, progress, S3, command)?;
     }
     let (client, deadline) =
-        (http::Client::new(url, PATIENCE).context("s3rc names no port")?, Instant::now() + PATIENCE);
-    while client.ask("HEAD", "/", &[], Vec::new().into()).await.is_err() {
-        ensure!(!process::gone(layout, S3), "the S3 gateway died:\n{}", process::last_words(layout, S3));
-        ensure!(Instant::now() < deadline, "the S3 gateway does not answer after {PATIENCE:?}");
+        (http::Client::new(url, TIMEOUT).context("s3rc names no port")?, Instant::now() + TIMEOUT);
+    while client.request("HEAD", "/", &[], Vec::new().into()).await.is_err() {
+        ensure!(!process::gone(layout, S3), "the S3 gateway died:\n{}", process::log_tail(layout, S3));
+        ensure!(Instant::now() < deadline, "the S3 gateway does not answer after {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     // The administrator's password may be another by now, and the gateway serves without the cloud.
@@ -104,9 +105,9 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
 }
 
 /// Says how to use the gateway, if the folder has one.
-pub fn say_next(layout: &Layout) -> anyhow::Result<()> {
-    if is_wanted(layout) {
-        say::line(&format!("  . {}; aws s3 mb s3://first", shell::word(rc(layout))))?;
+pub fn print_next_steps(layout: &Layout) -> anyhow::Result<()> {
+    if is_enabled(layout) {
+        say::line(&format!("  . {}; aws s3 mb s3://first", shell::quote(rc(layout))))?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `loligo up --steward`: one steward, with a login at the folder's cloud.
 
 use crate::layout::{Layout, STEWARD};
-use crate::process::{self, PATIENCE};
+use crate::process::{self, TIMEOUT};
 use anyhow::ensure;
 use runtime::say::{self, Progress};
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use steward::{Cluster, ClusterArgs};
 
 /// True once an `up` has had `--steward`.
-pub fn is_wanted(layout: &Layout) -> bool {
+pub fn is_enabled(layout: &Layout) -> bool {
     layout.home(STEWARD).is_dir()
 }
 
@@ -42,7 +42,7 @@ pub async fn start(
     std::os::unix::fs::DirBuilderExt::mode(std::fs::DirBuilder::new().recursive(true), 0o700)
         .create(&home)?;
     if process::running(layout, STEWARD).is_none() {
-        process::wait_for_end(layout, STEWARD, PATIENCE);
+        process::wait_for_end(layout, STEWARD, TIMEOUT);
         layout.link_former_pid_file(STEWARD)?;
         let mut command = process::this_program()?;
         // It is the only one, and must tell of a lost quorum whichever monitors run.
@@ -53,14 +53,10 @@ pub async fn start(
             .arg(&home);
         process::start_service(layout, progress, STEWARD, command)?;
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !cluster.has_steward().await? {
-        ensure!(
-            !process::gone(layout, STEWARD),
-            "the steward died:\n{}",
-            process::last_words(layout, STEWARD)
-        );
-        ensure!(Instant::now() < deadline, "the steward does not lead after {PATIENCE:?}");
+        ensure!(!process::gone(layout, STEWARD), "the steward died:\n{}", process::log_tail(layout, STEWARD));
+        ensure!(Instant::now() < deadline, "the steward does not lead after {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     Ok(())

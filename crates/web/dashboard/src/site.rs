@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use web::{Field, Form, LOGIN, Page, Response, Site, Visit};
 use web_ops::storage::{self, Cluster};
 
-const SESSION_LIFE: Duration = Duration::from_secs(12 * 3600);
+const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// A further login of a user ends its oldest session.
 const USER_SESSIONS_MAX: usize = 64;
 
@@ -39,7 +39,7 @@ impl StorageSite {
     pub fn expire(&self) {
         self.sessions
             .borrow_mut()
-            .retain(|_, (since, user)| since.elapsed() < SESSION_LIFE && !user.is_revoked());
+            .retain(|_, (since, user)| since.elapsed() < SESSION_LIFETIME && !user.is_revoked());
     }
 
     fn begin(&self, user: Rc<User>) -> String {

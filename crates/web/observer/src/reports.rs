@@ -98,8 +98,8 @@ reports! {
 
 impl PoolSpace {
     /// The bytes of data that it could hold in all.
-    pub fn room(&self) -> u64 {
-        let room = self.stored.saturating_add(self.max_avail);
-        if self.quota_bytes > 0 { room.min(self.quota_bytes) } else { room }
+    pub fn capacity(&self) -> u64 {
+        let capacity = self.stored.saturating_add(self.max_avail);
+        if self.quota_bytes > 0 { capacity.min(self.quota_bytes) } else { capacity }
     }
 }

@@ -150,13 +150,13 @@ impl Buckets<'_> {
             .action(Action::link("Delete", format!("{url}/delete?key={}", escape(&key))).danger())
         });
         let next = entries.get(PAGE_ROWS).map(|_| key(&entries[PAGE_ROWS - 1]));
-        let (first, here) = ((!marker.is_empty()).then(String::new), folder(&prefix));
-        let page = match here.strip_suffix('/') {
-            Some(name) => Page::new(here).under(bucket, self.folder_url(bucket, name)),
+        let (first, current) = ((!marker.is_empty()).then(String::new), folder(&prefix));
+        let page = match current.strip_suffix('/') {
+            Some(name) => Page::new(current).under(bucket, self.folder_url(bucket, name)),
             None => Page::new(bucket).under("Buckets", self.root),
         };
         let page =
-            page.action(Action::link("Upload", format!("{url}/upload?key={}", escape(here))).primary());
+            page.action(Action::link("Upload", format!("{url}/upload?key={}", escape(current))).primary());
         let table = Table::new(
             "objects",
             &[Column("Name", ""), Column("Size", ""), Column("Modified", "")],

@@ -30,9 +30,9 @@ impl Streams {
         let open = |user: &Rc<()>| Rc::strong_count(user) - 1;
         let mut users = self.users.borrow_mut();
         users.retain(|_, user| open(user) > 0);
-        let has_room = users.values().map(open).sum::<usize>() < STREAMS_MAX;
+        let has_capacity = users.values().map(open).sum::<usize>() < STREAMS_MAX;
         let user = users.entry(user.to_owned()).or_default();
-        (has_room && open(user) < USER_STREAMS_MAX).then(|| user.clone())
+        (has_capacity && open(user) < USER_STREAMS_MAX).then(|| user.clone())
     }
 
     /// Runs a rendering when it is its turn. The time in which it waits for others is not counted.

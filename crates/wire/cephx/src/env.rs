@@ -21,21 +21,21 @@ pub fn random_u64(env: &dyn Env) -> u64 {
 /// A deterministic environment for tests and simulation: the bytes are *guessable*.
 pub mod testing {
     use super::Env;
-    use dice::Dice;
+    use rng::Rng;
     use std::cell::{Cell, RefCell};
     use types::Utime;
 
     /// A clock that stands until it is moved, and a generator that repeats.
     #[derive(Debug)]
     pub struct TestEnv {
-        dice: RefCell<Dice>,
+        rng: RefCell<Rng>,
         now: Cell<Utime>,
     }
 
     impl TestEnv {
         /// Starts at a fixed date with `seed`.
         pub fn new(seed: u64) -> TestEnv {
-            TestEnv { dice: RefCell::new(Dice::new(seed)), now: Cell::new(Utime::from_secs(1_795_354_800)) }
+            TestEnv { rng: RefCell::new(Rng::new(seed)), now: Cell::new(Utime::from_secs(1_795_354_800)) }
         }
         /// Moves the clock on.
         pub fn advance(&self, secs: u32) {
@@ -54,7 +54,7 @@ pub mod testing {
             self.now.get()
         }
         fn random(&self, buf: &mut [u8]) {
-            self.dice.borrow_mut().fill(buf);
+            self.rng.borrow_mut().fill(buf);
         }
     }
 }

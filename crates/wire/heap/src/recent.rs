@@ -150,11 +150,11 @@ mod tests {
     fn blocks_keep_their_bytes_while_they_grow_shrink_and_change_threads() {
         let churn = |seed, mut all: Vec<Vec<u8>>| {
             keep_recent_blocks();
-            let mut dice = dice::Dice::new(seed);
+            let mut rng = rng::Rng::new(seed);
             for _ in 0..10_000 {
-                let (i, most) = (dice.below(all.len() as u64) as usize, 16 << dice.below(11));
+                let (i, most) = (rng.below(all.len() as u64) as usize, 16 << rng.below(11));
                 assert!(all[i] == vec![i as u8; all[i].len()]);
-                all[i].resize(dice.below(most) as usize, i as u8);
+                all[i].resize(rng.below(most) as usize, i as u8);
                 all[i].shrink_to_fit();
             }
             all

@@ -204,18 +204,18 @@ mod tests {
         let mut r = Request::new(Method::Get, "/");
         r.id = "req-1".into();
         let fault = Fault::not_found("No x.").kind("XNotFound");
-        let say = |form: Form, r: &Request| form.answer(&fault, r, "http://h/v3");
+        let render = |form: Form, r: &Request| form.answer(&fault, r, "http://h/v3");
         let error = json!({"code": 404, "message": "No x.", "title": "Not Found"});
-        assert_eq!(say(Form::Identity, &r).value(), json!({"error": error}));
+        assert_eq!(render(Form::Identity, &r).value(), json!({"error": error}));
         let item = json!({"itemNotFound": {"code": 404, "message": "No x."}});
-        assert_eq!(say(Form::Keyed, &r).value(), item);
+        assert_eq!(render(Form::Keyed, &r).value(), item);
         let error = json!({"type": "XNotFound", "message": "No x.", "detail": ""});
-        assert_eq!(say(Form::Network, &r).value(), json!({"NeutronError": error}));
+        assert_eq!(render(Form::Network, &r).value(), json!({"NeutronError": error}));
         let error = json!({"status": 404, "title": "Not Found", "detail": "No x.", "request_id": "req-1"});
-        assert_eq!(say(Form::Placement, &r).value(), json!({"errors": [error]}));
-        assert!(say(Form::Image, &r).body.starts_with(b"404 Not Found\n\nNo x."));
+        assert_eq!(render(Form::Placement, &r).value(), json!({"errors": [error]}));
+        assert!(render(Form::Image, &r).body.starts_with(b"404 Not Found\n\nNo x."));
         r.headers.push(("accept".into(), "*/*".into()));
-        assert!(say(Form::Image, &r).body.starts_with(b"<html>"));
+        assert!(render(Form::Image, &r).body.starts_with(b"<html>"));
     }
 
     #[test]

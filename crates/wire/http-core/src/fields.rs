@@ -107,9 +107,9 @@ impl<'a> Fields<'a> {
         }
     }
     /// All fields but these.
-    pub fn others(self, known: &[&str]) -> Map<String, Value> {
-        let others = self.0.iter().filter(|(k, _)| !known.contains(&k.as_str()));
-        others.map(|(k, v)| (k.clone(), v.clone())).collect()
+    pub fn unknown_fields(self, known: &[&str]) -> Map<String, Value> {
+        let unknown = self.0.iter().filter(|(k, _)| !known.contains(&k.as_str()));
+        unknown.map(|(k, v)| (k.clone(), v.clone())).collect()
     }
 }
 
@@ -132,15 +132,15 @@ mod tests {
     fn a_field_that_does_not_fit_is_named() {
         let map = body(r#"{"user": {"name": "", "blank": " ", "enabled": "False", "n": null}}"#).unwrap();
         let f = Fields(&map);
-        let say = |r: Result<_, Fault>| r.map(|_: Option<&str>| ()).unwrap_err().message;
-        assert_eq!(say(f.text("name", 1..=64)), "Invalid input for field 'name': '' is too short");
-        assert!(say(f.text("blank", 1..=64)).ends_with("' ' does not match '[\\\\S]+'"));
+        let render = |r: Result<_, Fault>| r.map(|_: Option<&str>| ()).unwrap_err().message;
+        assert_eq!(render(f.text("name", 1..=64)), "Invalid input for field 'name': '' is too short");
+        assert!(render(f.text("blank", 1..=64)).ends_with("' ' does not match '[\\\\S]+'"));
         assert_eq!(
             f.flag("enabled").unwrap_err().message,
             "Invalid input for field 'enabled': 'False' is not of type 'boolean'"
         );
         assert_eq!(f.need_text("n", 1..=64).unwrap_err().message, "'n' is a required property");
-        assert_eq!(f.others(&["name", "blank", "n"]).len(), 1);
+        assert_eq!(f.unknown_fields(&["name", "blank", "n"]).len(), 1);
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub struct Microversions {
 }
 
 impl Microversions {
-    fn asked(&self, request: &Request) -> Option<String> {
+    fn requested_version(&self, request: &Request) -> Option<String> {
         let of_service = |value: &str| {
             let rest = value.split(',').find_map(|v| v.trim().strip_prefix(self.service))?;
             // Gophercloud, and so Terraform, names the catalog's type: `volumev3 3.42`. Cinder takes that.
@@ -40,24 +40,24 @@ impl Microversions {
 
     /// The version that a request wants.
     pub fn of(&self, request: &Request) -> Result<Microversion, Fault> {
-        let Some(asked) = self.asked(request) else { return Ok(self.min) };
-        if asked == "latest" {
+        let Some(requested) = self.requested_version(request) else { return Ok(self.min) };
+        if requested == "latest" {
             return Ok(self.max);
         }
         let number = |t: &str| t.bytes().all(|b| b.is_ascii_digit()).then(|| t.parse().ok()).flatten();
-        let version = asked.split_once('.').and_then(|(a, b)| Some(Microversion(number(a)?, number(b)?)));
+        let version = requested.split_once('.').and_then(|(a, b)| Some(Microversion(number(a)?, number(b)?)));
         let Some(version) = version else {
-            let says = format!(
-                "API Version String {asked} is of invalid format. Must be of format MajorNum.MinorNum."
+            let message = format!(
+                "API Version String {requested} is of invalid format. Must be of format MajorNum.MinorNum."
             );
-            return Err(Fault::bad_request(says));
+            return Err(Fault::bad_request(message));
         };
         if !(self.min..=self.max).contains(&version) {
-            let says = format!(
+            let message = format!(
                 "Version {version} is not supported by the API. Minimum is {} and maximum is {}.",
                 self.min, self.max
             );
-            return Err(Fault::new(406, says));
+            return Err(Fault::new(406, message));
         }
         Ok(version)
     }

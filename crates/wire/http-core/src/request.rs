@@ -74,7 +74,7 @@ pub struct Request {
     pub id: String,
     /// Random bytes of the system. Every id and secret that the request makes comes out of them, so a service
     /// needs no dice, and a request that is worked on again makes the same ones.
-    pub dice: [u8; 32],
+    pub random: [u8; 32],
     /// The way.
     pub method: Method,
     /// Path as it was sent, without the query.
@@ -104,7 +104,7 @@ impl Request {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         Request {
             id: String::new(),
-            dice: [0; 32],
+            random: [0; 32],
             method,
             path: path.to_owned(),
             query: query.to_owned(),
@@ -147,7 +147,7 @@ impl Encode for Request {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
             e.put(&self.id);
-            e.put(&Bytes::copy_from_slice(&self.dice));
+            e.put(&Bytes::copy_from_slice(&self.random));
             e.put(&self.method.name().to_owned());
             e.put(&self.path);
             e.put(&self.query);
@@ -166,10 +166,10 @@ impl Decode for Request {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("request", 1)?;
         let id = d.get()?;
-        let dice: Bytes = d.get()?;
-        let dice = dice[..]
+        let random: Bytes = d.get()?;
+        let random = random[..]
             .try_into()
-            .map_err(|_| DencError::Invalid { what: "dice of a request", value: dice.len() as u64 })?;
+            .map_err(|_| DencError::Invalid { what: "dice of a request", value: random.len() as u64 })?;
         let method: String = d.get()?;
         let method =
             Method::parse(&method).ok_or(DencError::Invalid { what: "method of a request", value: 0 })?;
@@ -179,7 +179,7 @@ impl Decode for Request {
             headers.push((d.get()?, d.get()?));
         }
         let (body, host, port_of) = (d.get()?, d.get()?, d.get()?);
-        Ok(Request { id, dice, method, path, query, headers, body, host, port_of })
+        Ok(Request { id, random, method, path, query, headers, body, host, port_of })
     }
 }
 
@@ -191,7 +191,7 @@ mod tests {
     fn a_request_survives_its_way_to_another_member_and_no_cut_of_it_does() {
         let r = Request {
             id: "req-1".into(),
-            dice: [7; 32],
+            random: [7; 32],
             headers: vec![("x-auth-token".into(), "t".into())],
             body: Bytes::from_static(b"{}"),
             host: "http://h".into(),

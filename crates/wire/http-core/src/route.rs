@@ -40,10 +40,10 @@ fn parts(path: &str) -> impl Iterator<Item = &str> {
 }
 
 fn matches(pattern: &'static str, path: &str) -> Option<Params> {
-    let (mut wanted, mut there) = (parts(pattern), parts(path));
+    let (mut pattern_parts, mut there) = (parts(pattern), parts(path));
     let mut params = Params::default();
     loop {
-        match (wanted.next(), there.next()) {
+        match (pattern_parts.next(), there.next()) {
             (None, None) => return Some(params),
             (Some(w), Some(t)) => match w.strip_prefix('{').and_then(|w| w.strip_suffix('}')) {
                 Some(name) if !t.is_empty() => params.0.push((name, decoded(t))),
@@ -58,18 +58,18 @@ fn matches(pattern: &'static str, path: &str) -> Option<Params> {
 /// The first route that fits; slashes at the ends do not count. `HEAD` takes a route of `GET`.
 pub fn find<'a, T>(routes: &'a [Route<T>], method: Method, path: &str) -> Found<'a, T> {
     let method = if method == Method::Head { Method::Get } else { method };
-    let mut others = Vec::new();
+    let mut other_methods = Vec::new();
     for r in routes {
-        if r.method != method && others.contains(&r.method) {
+        if r.method != method && other_methods.contains(&r.method) {
             continue;
         }
         match matches(r.path, path) {
             Some(params) if r.method == method => return Found::Route(r, params),
-            Some(_) => others.push(r.method),
+            Some(_) => other_methods.push(r.method),
             None => {}
         }
     }
-    if others.is_empty() { Found::Nothing } else { Found::OtherMethod(others) }
+    if other_methods.is_empty() { Found::Nothing } else { Found::OtherMethod(other_methods) }
 }
 
 #[cfg(test)]

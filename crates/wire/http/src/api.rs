@@ -188,10 +188,10 @@ async fn request(api: &Api, peer: &Peer, r: &Parts, body: Body) -> Result<(Reque
         KEPT_HEADERS.iter().chain((api.limits.more_headers)(r.uri.path())).filter_map(header).collect();
     let mut random = [0; 48];
     System::random(&mut random);
-    let (id, dice) = random.split_at(16);
+    let (id, random_bytes) = random.split_at(16);
     let request = Request {
         id: format!("req-{}", uuid(id)),
-        dice: dice.try_into().unwrap_or_default(),
+        random: random_bytes.try_into().unwrap_or_default(),
         headers,
         host: host(peer, r),
         port_of: api.port_of.to_owned(),

@@ -52,7 +52,7 @@ pub struct Client {
     host: String,
     /// Stands before each request's path.
     base: String,
-    patience: Duration,
+    timeout: Duration,
     tls: Option<Arc<Connector>>,
     /// Clones share it.
     pool: Option<Arc<Pool>>,
@@ -61,8 +61,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client for `http://HOST:PORT[/PATH]`; `None` for other forms. A request ends after `patience`.
-    pub fn new(url: &str, patience: Duration) -> Option<Client> {
+    /// A client for `http://HOST:PORT[/PATH]`; `None` for other forms. A request ends after `timeout`.
+    pub fn new(url: &str, timeout: Duration) -> Option<Client> {
         let rest = url.strip_prefix("http://")?.trim_end_matches('/');
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
@@ -72,7 +72,7 @@ impl Client {
             authority,
             host,
             base,
-            patience,
+            timeout,
             tls: None,
             pool: None,
             detects_dead_peers: false,
@@ -82,7 +82,7 @@ impl Client {
 
     /// A client for the server of another's URL, whose path does not count. With `https` it trusts the CAs in
     /// a PEM text, or else this machine's. It uses its connections again.
-    pub fn foreign(url: &Url, cas: Option<&str>, patience: Duration) -> io::Result<Client> {
+    pub fn foreign(url: &Url, cas: Option<&str>, timeout: Duration) -> io::Result<Client> {
         let (name, port) = url.host_str().zip(url.port_or_known_default()).ok_or(ErrorKind::InvalidInput)?;
         let secure = || {
             let cas = cas.map_or_else(tls::system_cas, |cas| Ok(cas.to_owned()))?;
@@ -92,7 +92,7 @@ impl Client {
             authority: format!("{name}:{port}"),
             host: url[Position::BeforeHost..Position::AfterPort].to_owned(),
             base: String::new(),
-            patience,
+            timeout,
             tls: (url.scheme() == "https").then(secure).transpose()?,
             pool: Some(Arc::default()),
             detects_dead_peers: false,
@@ -113,9 +113,9 @@ impl Client {
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {
-        let limit = if self.detects_dead_peers { SILENCE_MAX } else { self.patience };
+        let limit = if self.detects_dead_peers { SILENCE_MAX } else { self.timeout };
         let mut tcp = Err(ErrorKind::AddrNotAvailable.into());
-        for address in timeout(self.patience, lookup_host(&self.authority)).await?? {
+        for address in timeout(self.timeout, lookup_host(&self.authority)).await?? {
             tcp = timeout(limit, TcpStream::connect(address)).await.unwrap_or_else(|late| Err(late.into()));
             if tcp.is_ok() {
                 break;
@@ -153,7 +153,7 @@ impl Client {
     }
 
     /// Sends one request. Each status is an answer; an error means that none came.
-    pub async fn ask(
+    pub async fn request(
         &self,
         method: &str,
         path: &str,
@@ -163,7 +163,7 @@ impl Client {
         let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
         let head = headers.iter().fold(head.header(HOST, &self.host), |h, (n, v)| h.header(*n, *v));
         let request = head.body(Full::new(body)).map_err(|e| io::Error::new(ErrorKind::InvalidInput, e))?;
-        timeout(self.patience, self.exchange(request)).await?
+        timeout(self.timeout, self.exchange(request)).await?
     }
 
     /// Sends a request whose body and answer may be files, on a connection of its own. An error's body is
@@ -180,7 +180,7 @@ impl Client {
         let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
         let head = headers.iter().fold(head.header(HOST, &self.host), |h, (n, v)| h.header(*n, *v));
         let request = head.body(Out::File(Source { length, pieces })).map_err(io::Error::other)?;
-        let stream = timeout(self.patience, self.open()).await??;
+        let stream = timeout(self.timeout, self.open()).await??;
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         tokio::spawn(connection);
@@ -188,15 +188,15 @@ impl Client {
             if let Some(file) = file {
                 file.forward(to).await;
             }
-            tokio::time::sleep(self.patience).await;
+            tokio::time::sleep(self.timeout).await;
         };
         let (head, body) = tokio::select! {
             response = sender.send_request(request) => response.map_err(io::Error::other)?.into_parts(),
             () = upload => return Err(ErrorKind::TimedOut.into()),
         };
-        let mut body = Body::new(body, self.patience, Unread::default());
+        let mut body = Body::new(body, self.timeout, Unread::default());
         let Some(length) = body.length().filter(|_| head.status.is_success()) else {
-            let whole = timeout(self.patience, body.whole(BODY_MAX)).await?;
+            let whole = timeout(self.timeout, body.whole(BODY_MAX)).await?;
             return Ok(answer(&head, whole.map_err(io::Error::other)?).into());
         };
         let (to, pieces) = mpsc::channel(1);

@@ -103,7 +103,7 @@ pub type Responder = Rc<dyn Fn(Parts, Body, Peer) -> Pin<Box<dyn Future<Output =
 /// A listener and its connections. They end with it.
 pub struct Server {
     listener: Rc<TcpListener>,
-    place: Rc<Place>,
+    context: Rc<ServerContext>,
     task: AbortHandle,
 }
 
@@ -114,7 +114,7 @@ impl Drop for Server {
 }
 
 /// All that a connection needs to know.
-struct Place {
+struct ServerContext {
     limits: Bounds,
     addr: SocketAddr,
     responder: Responder,
@@ -153,14 +153,14 @@ impl Server {
         let (addr, tls, is_draining) = (listener.local_addr()?, tls.clone(), watch::Sender::new(false));
         let [clients, parked] =
             [limits.connections, limits.parked_connections].map(Semaphore::new).map(Arc::new);
-        let place = Rc::new(Place { limits, addr, responder, tls, clients, parked, is_draining });
+        let context = Rc::new(ServerContext { limits, addr, responder, tls, clients, parked, is_draining });
         let listener = Rc::new(listener);
-        let task = tokio::task::spawn_local(accept(listener.clone(), place.clone())).abort_handle();
-        Ok(Server { listener, place, task })
+        let task = tokio::task::spawn_local(accept(listener.clone(), context.clone())).abort_handle();
+        Ok(Server { listener, context, task })
     }
     /// Where it listens.
     pub fn addr(&self) -> SocketAddr {
-        self.place.addr
+        self.context.addr
     }
     /// Answers the requests of connected clients, and closes their connections. Parked ones are not awaited.
     ///
@@ -168,11 +168,11 @@ impl Server {
     /// address next.
     pub async fn drain(&self) {
         if let Err(e) = SockRef::from(&*self.listener).attach_filter(&DROP_SYN) {
-            tracing::warn!("{} takes new connections until it stops: {e}", self.place.addr);
+            tracing::warn!("{} takes new connections until it stops: {e}", self.context.addr);
         }
-        self.place.is_draining.send_replace(true);
+        self.context.is_draining.send_replace(true);
         // The acceptor holds one permit while it waits.
-        let is_idle = || self.place.clients.available_permits() + 1 >= self.place.limits.connections;
+        let is_idle = || self.context.clients.available_permits() + 1 >= self.context.limits.connections;
         loop {
             let was_idle = is_idle();
             sleep(DRAIN_POLL).await;
@@ -186,11 +186,11 @@ impl Server {
 /// The next connection, with its permit. A full server closes an idle connection to get one.
 async fn admit(
     listener: &TcpListener,
-    place: &Place,
+    context: &ServerContext,
     open: &mut HashMap<Id, Tracked>,
 ) -> std::io::Result<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
     let mut acquire =
-        pin!(async { place.clients.clone().acquire_owned().await.map_err(std::io::Error::other) });
+        pin!(async { context.clients.clone().acquire_owned().await.map_err(std::io::Error::other) });
 
     // Without a connection to close, the new one stays in the kernel's queue for any thread to take.
     let accept_when_full = async {
@@ -210,7 +210,7 @@ async fn admit(
 
     loop {
         if let Some(victim) = idle::choose_victim(open.values()).and_then(|id| open.remove(&id)) {
-            tracing::debug!("{} is full, and closes an idle connection of {}", place.addr, victim.client);
+            tracing::debug!("{} is full, and closes an idle connection of {}", context.addr, victim.client);
             victim.task.abort();
         }
         if let Ok(permit) = timeout(EVICTION_POLL, &mut acquire).await {
@@ -219,7 +219,7 @@ async fn admit(
     }
 }
 
-async fn accept(listener: Rc<TcpListener>, place: Rc<Place>) {
+async fn accept(listener: Rc<TcpListener>, context: Rc<ServerContext>) {
     // (Dropped with this task, and the connections with it.)
     let mut tasks = JoinSet::new();
     let mut open = HashMap::new();
@@ -228,10 +228,10 @@ async fn accept(listener: Rc<TcpListener>, place: Rc<Place>) {
             open.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
         }
 
-        let (stream, client, permit) = match admit(&listener, &place, &mut open).await {
+        let (stream, client, permit) = match admit(&listener, &context, &mut open).await {
             Ok(admitted) => admitted,
             Err(e) => {
-                tracing::warn!("no connection accepted at {}: {e}", place.addr);
+                tracing::warn!("no connection accepted at {}: {e}", context.addr);
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -243,39 +243,40 @@ async fn accept(listener: Rc<TcpListener>, place: Rc<Place>) {
         let client = client.ip().to_canonical();
         let permit = Arc::new(Permit(Mutex::new(permit)));
         let activity = Activity::new();
-        let task = tasks.spawn_local(connection(place.clone(), stream, client, permit, activity.clone()));
+        let task = tasks.spawn_local(connection(context.clone(), stream, client, permit, activity.clone()));
         open.insert(task.id(), Tracked { client, activity, task });
     }
 }
 
 async fn connection(
-    place: Rc<Place>,
+    context: Rc<ServerContext>,
     tcp: TcpStream,
     client: IpAddr,
     permit: Arc<Permit>,
     activity: Arc<Activity>,
 ) {
-    let head_time = place.limits.head_time;
-    let Ok(Ok(mut accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else {
+    let head_time = context.limits.head_time;
+    let Ok(Ok(mut accepted)) = timeout(head_time, context.tls.accept(tcp, permit.clone())).await else {
         return;
     };
-    let (place, is_tls) = (&*place, accepted.is_tls);
-    let peer = &Peer { client, server: place.addr, is_tls, permit, parked: place.parked.clone(), activity };
+    let (context, is_tls) = (&*context, accepted.is_tls);
+    let peer =
+        &Peer { client, server: context.addr, is_tls, permit, parked: context.parked.clone(), activity };
     let (has_request, unread) = (&watch::Sender::new(false), &Unread::default());
     let service = service_fn(|r: hyper::Request<Incoming>| async move {
         has_request.send_replace(true);
         peer.activity.set_serving();
         unread.set(!r.body().is_end_stream());
-        let (is_refused, (head, body)) = (!is_tls && place.tls.refuses_plain(), r.into_parts());
-        let body = Body::new(body, place.limits.body_time, unread.clone());
+        let (is_refused, (head, body)) = (!is_tls && context.tls.refuses_plain(), r.into_parts());
+        let body = Body::new(body, context.limits.body_time, unread.clone());
         let mut response = response(match is_refused {
-            true => (place.limits.plain_refusal)().into(),
-            false => (place.responder)(head, body, peer.clone()).await,
+            true => (context.limits.plain_refusal)().into(),
+            false => (context.responder)(head, body, peer.clone()).await,
         });
-        if !is_tls && let Some(Ok(ca)) = place.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
+        if !is_tls && let Some(Ok(ca)) = context.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
             response.headers_mut().insert(OFFER_HEADER, ca);
         }
-        if is_refused || unread.get() || *place.is_draining.borrow() {
+        if is_refused || unread.get() || *context.is_draining.borrow() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
 
@@ -287,10 +288,10 @@ async fn connection(
         Ok::<_, Infallible>(response.map(|body| body.map_err(holding_guard)))
     });
     let mut http = hyper::server::conn::http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(place.limits.buffer_bytes);
+    http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(context.limits.buffer_bytes);
     // A new connection's first request is on its way.
     let may_close = async {
-        drop(place.is_draining.subscribe().wait_for(|is| *is).await);
+        drop(context.is_draining.subscribe().wait_for(|is| *is).await);
         drop(has_request.subscribe().wait_for(|has| *has).await);
         sleep(DRAIN_GRACE).await;
     };
@@ -310,7 +311,7 @@ async fn connection(
     }
     // Hyper itself answers a head that is too large or malformed.
     if unread.get() || end.is_err_and(|e| e.is_parse()) {
-        linger::close(accepted, place.limits.linger).await;
+        linger::close(accepted, context.limits.linger).await;
     }
 }
 

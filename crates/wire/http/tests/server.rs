@@ -47,7 +47,7 @@ fn mirror() -> Handler {
                 201,
                 &json!({
                     "path": r.path, "query": r.query, "body": r.body.len(), "host": r.host, "headers": headers,
-                    "id": r.id, "dice": r.dice != [0; 32],
+                    "id": r.id, "dice": r.random != [0; 32],
                 }),
             )
             .into()
@@ -88,12 +88,12 @@ fn limits() -> Limits {
     }
 }
 
-async fn say(server: &Server, text: &str) -> String {
+async fn send_raw(server: &Server, text: &str) -> String {
     let mut s = TcpStream::connect(server.addr()).await.unwrap();
     s.write_all(text.as_bytes()).await.unwrap();
-    let mut said = String::new();
-    let _ = s.read_to_string(&mut said).await;
-    said
+    let mut response = String::new();
+    let _ = s.read_to_string(&mut response).await;
+    response
 }
 
 fn run(test: impl AsyncFnOnce(Server)) {
@@ -112,13 +112,13 @@ fn run_with(limits: Limits, tls: &Acceptor, test: impl AsyncFnOnce(Server)) {
 #[test]
 fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
     run(async |server| {
-        let said = say(
+        let response = send_raw(
             &server,
             "POST /v3/x?a=b HTTP/1.1\r\nhost: h:1\r\nx-roles: admin\r\nx-loligo-client: c\r\nX-User-Id: u\r\n\
              X-Auth-Token: t\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}",
         )
         .await;
-        let (head, body) = said.split_once("\r\n\r\n").unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let body: serde_json::Value = serde_json::from_str(body).unwrap();
         assert!(head.starts_with("HTTP/1.1 201 "), "{head}");
         assert_eq!(body["headers"], json!(["x-auth-token", http_core::CLIENT_HEADER]));
@@ -135,7 +135,8 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
 #[test]
 fn a_stream_of_unknown_length_ends_with_its_sender() {
     run(async |server| {
-        let response = say(&server, "GET /events HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
+        let response =
+            send_raw(&server, "GET /events HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
         assert!(response.ends_with("\r\n\r\n3\r\none\r\n3\r\ntwo\r\n0\r\n\r\n"), "{response}");
     });
 }
@@ -148,7 +149,7 @@ fn a_cookie_reaches_only_the_paths_that_want_it() {
         for (path, is_kept) in [("/page", true), ("/api", false)] {
             let request =
                 format!("GET {path} HTTP/1.1\r\nhost: h\r\ncookie: a=é\r\nconnection: close\r\n\r\n");
-            assert_eq!(say(&server, &request).await.contains("\"cookie\""), is_kept, "{path}");
+            assert_eq!(send_raw(&server, &request).await.contains("\"cookie\""), is_kept, "{path}");
         }
     });
 }
@@ -182,29 +183,31 @@ fn nobody_can_make_it_wait_or_hold_much() {
     run(async |server| {
         let head = "POST / HTTP/1.1\r\nhost: <b>\r\nconnection: close\r\n";
         let large = format!("{head}content-length: 101\r\n\r\n{}", "x".repeat(101));
-        let refusal = say(&server, &large).await;
+        let refusal = send_raw(&server, &large).await;
         assert!(refusal.starts_with("HTTP/1.1 413 ") && refusal.ends_with("at /"), "{refusal}");
         assert!(
-            say(&server, &format!("{head}content-length: 9\r\n\r\n1")).await.starts_with("HTTP/1.1 408 ")
+            send_raw(&server, &format!("{head}content-length: 9\r\n\r\n1"))
+                .await
+                .starts_with("HTTP/1.1 408 ")
         );
         assert!(
-            say(&server, "GET /hangs HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
+            send_raw(&server, "GET /hangs HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
                 .await
                 .starts_with("HTTP/1.1 503 ")
         );
         assert!(
-            say(&server, "BREW / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
+            send_raw(&server, "BREW / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
                 .await
                 .starts_with("HTTP/1.1 405 ")
         );
-        let strange = say(&server, &format!("{head}\r\n")).await;
+        let strange = send_raw(&server, &format!("{head}\r\n")).await;
         assert!(strange.contains("\"host\":\"http://127.0.0.1:"), "{strange}");
         let endless = format!("GET / HTTP/1.1\r\nhost: h\r\nx: {}", "x".repeat(200 << 10));
-        assert!(!say(&server, &endless).await.contains(" 201 "));
+        assert!(!send_raw(&server, &endless).await.contains(" 201 "));
         // Connections that say nothing take all places, and lose them.
         let idle = [TcpStream::connect(server.addr()).await, TcpStream::connect(server.addr()).await];
         assert!(
-            say(&server, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
+            send_raw(&server, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n")
                 .await
                 .starts_with("HTTP/1.1 201 ")
         );
@@ -220,8 +223,8 @@ fn a_file_has_no_bound_and_is_never_held_whole() {
             "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
             file.len()
         );
-        let said = say(&server, &format!("{head}{}", String::from_utf8_lossy(&file))).await;
-        let (head, body) = said.split_once("\r\n\r\n").unwrap();
+        let response = send_raw(&server, &format!("{head}{}", String::from_utf8_lossy(&file))).await;
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("content-length: 160000"), "{head}");
         assert_eq!(body.as_bytes(), file);
         // The client is told that it sent for nothing, though it sent all.
@@ -230,15 +233,15 @@ fn a_file_has_no_bound_and_is_never_held_whole() {
             300_000,
             "x".repeat(300_000)
         );
-        assert!(say(&server, &refused).await.starts_with("HTTP/1.1 403 "));
+        assert!(send_raw(&server, &refused).await.starts_with("HTTP/1.1 403 "));
         // A piece that does not come, and a file that is shorter than it should be.
         let cut = "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: 9\r\n\r\n1";
-        assert!(say(&server, cut).await.starts_with("HTTP/1.1 408 "));
+        assert!(send_raw(&server, cut).await.starts_with("HTTP/1.1 408 "));
         let chunked = "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
-        let said = say(&server, chunked).await;
+        let response = send_raw(&server, chunked).await;
         assert!(
-            said.contains("content-length: 1099511627776"),
-            "the client sees that it is not whole: {said}"
+            response.contains("content-length: 1099511627776"),
+            "the client sees that it is not whole: {response}"
         );
     });
 }
@@ -260,7 +263,7 @@ fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too()
     run_with(Limits::default(), &tls, async |server| {
         let (plain, secure) = (client(&server), client(&server).pinned(ca.clone().into()));
         for (client, scheme, offer) in [(&plain, "http", Some(ca.to_string())), (&secure, "https", None)] {
-            let answer = client.ask("GET", "/", &[], Bytes::new()).await.unwrap();
+            let answer = client.request("GET", "/", &[], Bytes::new()).await.unwrap();
             let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
             assert_eq!(body["host"], format!("{scheme}://{}", server.addr()));
             assert_eq!(answer.header(OFFER_HEADER), offer.as_deref());
@@ -270,11 +273,11 @@ fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too()
         old.read_u8().await.unwrap();
         tls.refuse_plain(true);
         old.write_all(b"GET / HTTP/1.1\r\nhost: h\r\nx-forwarded-proto: https\r\n\r\n").await.unwrap();
-        let mut said = String::new();
-        old.read_to_string(&mut said).await.unwrap();
-        assert!(said.contains("HTTP/1.1 400 ") && said.contains("Use https://"), "{said}");
+        let mut response = String::new();
+        old.read_to_string(&mut response).await.unwrap();
+        assert!(response.contains("HTTP/1.1 400 ") && response.contains("Use https://"), "{response}");
         let file = Bytes::from("0123456789abcdef".repeat(100_000));
-        assert!(secure.ask("PUT", "/file", &[], file.clone()).await.unwrap().body == file);
+        assert!(secure.request("PUT", "/file", &[], file.clone()).await.unwrap().body == file);
     });
 }
 
@@ -284,7 +287,7 @@ fn a_stalled_handshake_loses_its_place() {
     run_with(limits(), &tls, async |server| {
         // A record that never ends, and one that is no handshake.
         for begun in ["\x16\x03\x01\x02\x00", "\x16 is no TLS", ""] {
-            assert!(!say(&server, begun).await.contains("HTTP"));
+            assert!(!send_raw(&server, begun).await.contains("HTTP"));
         }
     });
 }
@@ -303,7 +306,7 @@ fn agents_wait_apart_from_other_clients_and_a_tls_client_keeps_its_connection() 
         // A second connection would wait for the first one's permit.
         let secure = client(&server).pinned(ca.into());
         for _ in 0..3 {
-            assert_eq!(secure.ask("GET", "/", &[], Bytes::new()).await.unwrap().status, 201);
+            assert_eq!(secure.request("GET", "/", &[], Bytes::new()).await.unwrap().status, 201);
         }
     });
 }
@@ -425,7 +428,7 @@ fn a_refused_file_that_cannot_be_drained_is_not_waited_for() {
             let head = format!(
                 "PUT {target} HTTP/1.1\r\nhost: h\r\nexpect: 100-continue\r\ncontent-length: 101\r\n\r\n"
             );
-            let response = tokio::time::timeout(TIMEOUT, say(&server, &head)).await.unwrap();
+            let response = tokio::time::timeout(TIMEOUT, send_raw(&server, &head)).await.unwrap();
             assert!(response.starts_with("HTTP/1.1 403 "), "{response}");
         }
     });
@@ -440,7 +443,7 @@ async fn connect_from(server: &Server, host: u8, text: &str) -> TcpStream {
     stream
 }
 
-fn patient(connections: usize) -> Limits {
+fn with_long_timeouts(connections: usize) -> Limits {
     Limits { connections, head_time: HOUR, body_time: HOUR, answer_time: HOUR, ..Limits::default() }
 }
 
@@ -448,7 +451,7 @@ const LAST_REQUEST: &str = "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r
 
 async fn assert_served(server: &Server) {
     let response =
-        tokio::time::timeout(TIMEOUT, say(server, LAST_REQUEST)).await.expect("it is not admitted");
+        tokio::time::timeout(TIMEOUT, send_raw(server, LAST_REQUEST)).await.expect("it is not admitted");
     assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
 }
 
@@ -462,7 +465,7 @@ fn an_idle_connection_gives_way_however_far_it_has_come() {
         "GET / HTTP/1.1\r\nhost: h\r\n\r\n",
         "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 2\r\n\r\n{",
     ] {
-        run_with(patient(1), &tls, async |server| {
+        run_with(with_long_timeouts(1), &tls, async |server| {
             let _idle = connect_from(&server, 2, sent).await;
             assert_served(&server).await;
         });
@@ -471,7 +474,7 @@ fn an_idle_connection_gives_way_however_far_it_has_come() {
 
 #[test]
 fn a_full_server_keeps_uploads_and_unread_responses() {
-    run_with(patient(3), &Acceptor::default(), async |server| {
+    run_with(with_long_timeouts(3), &Acceptor::default(), async |server| {
         let put = |length| {
             format!("PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n")
         };

@@ -88,7 +88,7 @@ impl Endpoint {
         let peer = i.addrs.msgr2().copied().unwrap_or_default();
         let establishing_again = s.client_cookie == i.cookie;
         let settled = matches!(s.state, State::Ready | State::Standby);
-        if establishing_again || settled || order(&peer) < order(&me) || s.policy.server {
+        if establishing_again || settled || sort_key(&peer) < sort_key(&me) || s.policy.server {
             return self.take_over(now, t, sid, i);
         }
         // Both sides are connecting and ours goes first; see that it really happens.
@@ -195,7 +195,7 @@ impl Endpoint {
         }
         let peer = s.peer_addrs.msgr2().copied().unwrap_or_default();
         let racing = matches!(s.state, State::Connecting | State::Backoff);
-        if s.connect_seq == r.connect_seq && racing && order(&peer) > order(&me) && !s.policy.server {
+        if s.connect_seq == r.connect_seq && racing && sort_key(&peer) > sort_key(&me) && !s.policy.server {
             return self.v2_control(t, tag::WAIT, bytes::Bytes::new());
         }
         self.detach(sid);
@@ -292,7 +292,7 @@ impl Endpoint {
 
 /// How addresses compare in a race: any total order that both sides agree on would do among ours, but stock's
 /// peers compare type, nonce, then the bytes of the socket address.
-fn order(a: &EntityAddr) -> (u32, u32, Vec<u8>) {
+fn sort_key(a: &EntityAddr) -> (u32, u32, Vec<u8>) {
     let mut b = Vec::new();
     match a.sock {
         None => {}

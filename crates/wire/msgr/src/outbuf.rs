@@ -37,18 +37,18 @@ impl OutBuf {
         if bytes.len() < GATHER_MAX {
             return self.put(&bytes);
         }
-        self.seal();
+        self.flush_tail();
         self.len += bytes.len();
         self.chunks.push_back(bytes);
     }
-    fn seal(&mut self) {
+    fn flush_tail(&mut self) {
         if !self.tail.is_empty() {
             self.chunks.push_back(self.tail.split().freeze());
         }
     }
     /// The chunks to write, in order.
     pub fn chunks(&mut self) -> impl Iterator<Item = &[u8]> {
-        self.seal();
+        self.flush_tail();
         self.chunks.iter().map(|b| &b[..])
     }
     /// Forgets `n` bytes that were written.

@@ -337,7 +337,7 @@ impl V1 {
                     check_banner(buf)?;
                     buf.advance(BANNER.len());
                     let peer = take_addr(buf)?;
-                    let seen = take_addr(buf)?;
+                    let addr_from_peer = take_addr(buf)?;
                     if let (Some(a), Some(b)) = (peer.sock, self.peer_addr.sock)
                         && !a.ip().is_unspecified()
                         && (a != b || peer.nonce != self.peer_addr.nonce)
@@ -345,7 +345,7 @@ impl V1 {
                         return Err(MsgrError::WrongPeer);
                     }
                     if self.my_addr.is_blank() {
-                        self.my_addr = seen;
+                        self.my_addr = addr_from_peer;
                     }
                     out.put(BANNER);
                     put_addr(out, &self.my_addr);

@@ -113,7 +113,7 @@ pub struct V2 {
     /// The peer's type: set from the start on the client side, from hello on the server side.
     pub peer_type: Option<EntityType>,
     /// Our address as the peer sees it.
-    pub seen_as: EntityAddr,
+    pub addr_seen_by_peer: EntityAddr,
     /// Keys of this transport.
     pub keys: SessionKeys,
     /// MODE_*.
@@ -166,7 +166,7 @@ impl V2 {
             request: None,
             rounds: 0,
             peer_type,
-            seen_as: EntityAddr::default(),
+            addr_seen_by_peer: EntityAddr::default(),
             keys: SessionKeys::default(),
             mode: MODE_CRC,
             peer: None,
@@ -341,7 +341,7 @@ impl V2 {
 
     fn hello(&mut self, p: &Bytes) -> Result<V2Event, MsgrError> {
         let hello = Hello::decode(p)?;
-        self.seen_as = hello.peer_addr;
+        self.addr_seen_by_peer = hello.peer_addr;
         match self.peer_type {
             Some(want) if want != hello.kind => {
                 return Err(MsgrError::PeerType { got: hello.kind, want });

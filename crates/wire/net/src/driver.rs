@@ -112,7 +112,7 @@ async fn connect(m: Rc<MsgrInner>, t: TransportId, addr: SocketAddr) {
 
 async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
     let mut buf = BytesMut::new();
-    let mut room = READ_BYTES_MIN;
+    let mut capacity = READ_BYTES_MIN;
     // `buf` was made for one big frame.
     let mut is_own = false;
     // A lean reader waits outside of `LowWater::read`, so nothing would lower its mark.
@@ -144,18 +144,18 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
         if big && free < missing {
             buf = own_buffer(&m.spares, &buf, need, data_at.unwrap_or(0));
             is_own = Spares::wants(buf.capacity());
-            room = READ_BYTES_MIN;
-        } else if free < missing || (buf.len() < READ_BYTES_MIN / 2 && free < room / 2) {
+            capacity = READ_BYTES_MIN;
+        } else if free < missing || (buf.len() < READ_BYTES_MIN / 2 && free < capacity / 2) {
             // The begun frame moves to the new buffer. So either it is short, or it has to move in any case.
-            buf.reserve(missing.max(room));
+            buf.reserve(missing.max(capacity));
         }
         // The buffer of a big frame takes nothing of the next one: it lives as long as the frame's data.
         let space = if big { missing } else { buf.capacity() - buf.len() };
         let n = low_water.read(&mut read, &mut (&mut buf).limit(space)).await;
         if !big && n == space {
-            room = (room * 2).min(READ_BYTES_MAX);
+            capacity = (capacity * 2).min(READ_BYTES_MAX);
         } else if n < READ_BYTES_MIN / 2 {
-            room = (room / 2).max(READ_BYTES_MIN);
+            capacity = (capacity / 2).max(READ_BYTES_MIN);
         }
         m.count(|c| {
             c.reads += 1;

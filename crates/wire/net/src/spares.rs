@@ -27,12 +27,12 @@ pub(crate) struct Spares {
 
 impl Spares {
     /// An empty buffer with this much room, new if no spare one is free and of a fitting size.
-    pub(crate) fn take(&self, room: usize) -> BytesMut {
+    pub(crate) fn take(&self, capacity: usize) -> BytesMut {
         self.is_used.set(true);
         let mut all = self.all.borrow_mut();
-        let fits = |b: &mut BytesMut| b.try_reclaim(room) && b.capacity() <= 2 * room;
+        let fits = |b: &mut BytesMut| b.try_reclaim(capacity) && b.capacity() <= 2 * capacity;
         let found = (0..all.len()).rev().find(|i| fits(&mut all[*i]));
-        found.and_then(|i| all.remove(i)).unwrap_or_else(|| BytesMut::with_capacity(room))
+        found.and_then(|i| all.remove(i)).unwrap_or_else(|| BytesMut::with_capacity(capacity))
     }
     /// Keeps a buffer whose frame was handed out.
     pub(crate) fn keep(self: &Rc<Self>, buffer: BytesMut) {
@@ -46,8 +46,8 @@ impl Spares {
         }
     }
     /// True for a size that is worth keeping.
-    pub(crate) fn wants(room: usize) -> bool {
-        room <= BYTES_MAX
+    pub(crate) fn wants(capacity: usize) -> bool {
+        capacity <= BYTES_MAX
     }
     async fn release_when_idle(self: Rc<Self>) {
         while self.is_used.replace(false) {
@@ -69,13 +69,13 @@ mod tests {
             let spares = Rc::new(Spares::default());
             let mut buffer = spares.take(1 << 20);
             buffer.extend_from_slice(b"frame");
-            let (place, frame) = (buffer.as_ptr(), buffer.split().freeze());
+            let (address, frame) = (buffer.as_ptr(), buffer.split().freeze());
             spares.keep(buffer);
-            assert_ne!(spares.take(1 << 20).as_ptr(), place, "it is still read");
+            assert_ne!(spares.take(1 << 20).as_ptr(), address, "it is still read");
             drop(frame);
             assert!(spares.take(1 << 10).capacity() < 1 << 12, "far too large");
             let again = spares.take(1 << 20);
-            assert_eq!((again.as_ptr(), again.len()), (place, 0));
+            assert_eq!((again.as_ptr(), again.len()), (address, 0));
             spares.keep(again);
             tokio::time::sleep(3 * IDLE).await;
             assert!(spares.all.borrow().is_empty());

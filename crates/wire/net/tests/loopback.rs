@@ -21,7 +21,7 @@ struct Node {
     hold: Cell<bool>,
     log: RefCell<Vec<&'static str>>,
     conns: RefCell<Vec<Connection>>,
-    seen: tokio::sync::Notify,
+    received: tokio::sync::Notify,
 }
 
 impl Node {
@@ -34,17 +34,17 @@ impl Node {
             hold: Cell::new(false),
             log: RefCell::default(),
             conns: RefCell::default(),
-            seen: tokio::sync::Notify::new(),
+            received: tokio::sync::Notify::new(),
         })
     }
     fn note(&self, what: &'static str) {
         self.log.borrow_mut().push(what);
-        self.seen.notify_waiters();
+        self.received.notify_waiters();
     }
     async fn until(&self, what: impl Fn(&Node) -> bool) {
         let wait = async {
             while !what(self) {
-                self.seen.notified().await;
+                self.received.notified().await;
             }
         };
         tokio::time::timeout(Duration::from_secs(20), wait).await.expect("it happens in time");
@@ -78,7 +78,7 @@ impl Dispatcher for Node {
             self.held.borrow_mut().push(hold);
         }
         self.got.borrow_mut().push(msg);
-        self.seen.notify_waiters();
+        self.received.notify_waiters();
     }
     fn on_reset(&self, _: &Connection) {
         self.note("reset");
@@ -155,13 +155,13 @@ fn the_server_knows_its_clients_and_hears_of_their_end() {
         let conn = cm.connect(EntityType::OSD, &addrs);
         conn.send(msg(1, 0));
         c.until(|c| c.got.borrow().len() == 1).await;
-        let seen = s.conns.borrow()[0].clone();
-        assert_eq!(seen.peer_name(), EntityName::client(4242));
-        assert_eq!(seen.peer().unwrap().entity, "client.x");
+        let accepted = s.conns.borrow()[0].clone();
+        assert_eq!(accepted.peer_name(), EntityName::client(4242));
+        assert_eq!(accepted.peer().unwrap().entity, "client.x");
         assert_eq!(s.got.borrow()[0].src, EntityName::client(4242));
         cm.shutdown();
         s.until(|s| s.log.borrow().contains(&"reset")).await;
-        assert!(seen.is_closed());
+        assert!(accepted.is_closed());
         sm.shutdown();
     });
 }
@@ -180,7 +180,7 @@ fn a_shutdown_drops_the_dispatcher() {
 }
 
 #[test]
-fn refused_connections_are_told() {
+fn refused_connections_are_reported() {
     run(async {
         let (c, cm) = client();
         let nobody =

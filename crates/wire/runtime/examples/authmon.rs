@@ -74,11 +74,11 @@ impl Dispatcher for Mon {
     }
 }
 
-struct Asker {
+struct Requester {
     store: Rc<RefCell<TicketStore>>,
 }
 
-impl Dispatcher for Asker {
+impl Dispatcher for Requester {
     fn server_auth(&self, _: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
@@ -193,7 +193,7 @@ fn main() {
         let store = TicketStore::new(name, key, &[EntityType::OSD]).shared();
         local.block_on(&rt, async move {
             let config = MessengerConfig::new(EntityName::new(EntityType::OSD, 0), 77);
-            let m = Messenger::new(config, Rc::new(Asker { store: store.clone() }));
+            let m = Messenger::new(config, Rc::new(Requester { store: store.clone() }));
             m.connect(EntityType::MON, &AddrVec(vec![parse(&args[2])]));
             tokio::time::sleep(Duration::from_secs(1)).await;
             m.shutdown();
@@ -216,8 +216,10 @@ fn main() {
         let kind = name.kind;
         let store = TicketStore::new(name, key, &services).shared();
         local.block_on(&rt, async move {
-            let m =
-                Messenger::new(MessengerConfig::new(EntityName::new(kind, -1), 77), Rc::new(Asker { store }));
+            let m = Messenger::new(
+                MessengerConfig::new(EntityName::new(kind, -1), 77),
+                Rc::new(Requester { store }),
+            );
             m.connect(EntityType::MON, &AddrVec(vec![parse(&args[3])]));
             tokio::time::sleep(Duration::from_secs(1)).await;
             m.shutdown();

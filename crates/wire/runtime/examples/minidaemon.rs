@@ -2,8 +2,8 @@
 //! trying `ceph daemon`, signals, the pid file, the log, and the start in the background by hand and in
 //! scripts.
 
-use runtime::common::Way;
-use runtime::daemon::Ask;
+use runtime::common::ConfigObserver;
+use runtime::daemon::DaemonSignal;
 use runtime::{Daemon, PerfCounters, Program};
 use std::rc::Rc;
 
@@ -19,9 +19,9 @@ fn main() -> anyhow::Result<()> {
 async fn serve(mut daemon: Daemon) -> anyhow::Result<()> {
     let perf = PerfCounters::new();
     perf.counter("mini", "ticks", "Nothing").inc();
-    daemon.process.register_common(Rc::new(move || perf.clone()), Way::of_table());
+    daemon.process.register_common(Rc::new(move || perf.clone()), ConfigObserver::of_table());
     let mut open = daemon.open()?;
-    while open.signals.next().await == Ask::Reopen {
+    while open.signals.next().await == DaemonSignal::Reopen {
         daemon.process.log.reopen();
         tracing::info!("log reopened");
     }

@@ -82,11 +82,11 @@ pub fn remove_files() {
 }
 
 /// A command of a part of the process. It goes when this goes.
-pub struct Lent {
+pub struct CommandGuard {
     socket: AdminSocket,
     prefix: String,
 }
-impl Drop for Lent {
+impl Drop for CommandGuard {
     fn drop(&mut self) {
         let gone = self.socket.commands.borrow_mut().remove(&self.prefix);
         // (Its end may need the list.)
@@ -135,9 +135,9 @@ impl AdminSocket {
         signature: &str,
         help: &str,
         handler: impl Fn(Value) -> F + 'static,
-    ) -> Lent {
+    ) -> CommandGuard {
         let handler = Handler::Later(Rc::new(move |request| Box::pin(handler(request))));
-        Lent { socket: self.clone(), prefix: self.insert(signature, help, handler) }
+        CommandGuard { socket: self.clone(), prefix: self.insert(signature, help, handler) }
     }
 
     fn insert(&self, signature: &str, help: &str, handler: Handler) -> String {
@@ -311,12 +311,12 @@ mod tests {
     #[test]
     fn commands_are_described_run_and_refused() {
         let s = socket();
-        let ask = |request| to_bytes(s.answer(request));
-        assert_eq!(ask(r#"{"prefix":"echo it","what":"x"}"#), b"x");
-        assert_eq!(ask(r#"{"prefix":"echo it"}"#), b"ERROR: (22) Invalid argument\nsay what?");
-        assert!(ask(r#"{"prefix":"nope"}"#).starts_with(b"ERROR: (22)"));
-        assert_eq!(ask("0"), b"2");
-        let d: Value = serde_json::from_slice(&ask(r#"{"prefix":"get_command_descriptions"}"#)).unwrap();
+        let send = |request| to_bytes(s.answer(request));
+        assert_eq!(send(r#"{"prefix":"echo it","what":"x"}"#), b"x");
+        assert_eq!(send(r#"{"prefix":"echo it"}"#), b"ERROR: (22) Invalid argument\nsay what?");
+        assert!(send(r#"{"prefix":"nope"}"#).starts_with(b"ERROR: (22)"));
+        assert_eq!(send("0"), b"2");
+        let d: Value = serde_json::from_slice(&send(r#"{"prefix":"get_command_descriptions"}"#)).unwrap();
         let sigs: Vec<&Value> = d.as_object().unwrap().values().map(|c| &c["sig"]).collect();
         assert!(sigs.contains(&&json!(["echo", "it", {"name": "what", "type": "CephString"},
                      {"name": "more", "type": "CephString", "n": "N", "req": "false"}])));
@@ -331,21 +331,21 @@ mod tests {
                 let s = socket();
                 let bound = s.bind(&path).unwrap();
                 assert!(s.bind(&path).is_err());
-                let ask = async |request: &str| {
+                let send = async |request: &str| {
                     let mut c = UnixStream::connect(&path).await.unwrap();
                     c.write_all(request.as_bytes()).await.unwrap();
                     let mut answer = Vec::new();
                     c.read_to_end(&mut answer).await.unwrap();
                     answer
                 };
-                let answer = ask("{\"prefix\":\"echo it\",\"what\":\"hello\"}\0").await;
+                let answer = send("{\"prefix\":\"echo it\",\"what\":\"hello\"}\0").await;
                 assert_eq!(answer, b"\0\0\0\x05hello");
                 let later = s.lend("disk flush a/b", "", async |_: Value| {
                     tokio::task::yield_now().await;
                     (0, "done".to_owned())
                 });
                 assert_eq!(s.answer("disk flush a/b").0, 95);
-                assert_eq!(ask("disk flush a/b\n").await, b"\0\0\0\x04done");
+                assert_eq!(send("disk flush a/b\n").await, b"\0\0\0\x04done");
                 drop(later);
                 assert_eq!(s.answer("disk flush a/b").0, 22, "it went with its part");
                 drop(bound);

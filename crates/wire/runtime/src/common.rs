@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::options as stock;
 
-/// See [`Way`].
+/// See [`ConfigObserver`].
 pub type OnChange = Rc<dyn Fn(&[String]) -> Result<(), Answer>>;
 
 fn text<'a>(v: &'a Value, key: &str) -> Option<&'a str> {
@@ -29,7 +29,7 @@ fn words(v: &Value, key: &str) -> String {
 
 /// By which command options are set: their complaints differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum By {
+pub enum SetCommand {
     /// `config set`.
     Set,
     /// `injectargs`.
@@ -38,7 +38,7 @@ pub enum By {
 
 /// An option's name and the form in which its value is kept. All that stock knows can be set, also what
 /// nothing here reads.
-fn checked(name: &str, value: &str, by: By) -> Result<(String, String), Answer> {
+fn checked(name: &str, value: &str, by: SetCommand) -> Result<(String, String), Answer> {
     let name = crate::conf::normalize_key(name);
     let why = match (stock::find(&name), options::find(&name)) {
         (Some(o), _) => match stock::check(&o, value) {
@@ -49,19 +49,28 @@ fn checked(name: &str, value: &str, by: By) -> Result<(String, String), Answer> 
         (None, Some(o)) => format!("it is of type {}", o.kind.name()),
         (None, None) => {
             return Err(match by {
-                By::Set => (2, format!("error setting '{name}' to '{value}': (2) No such file or directory")),
-                By::Injectargs => (22, format!(" failed to parse arguments: --{name},{value}")),
+                SetCommand::Set => {
+                    (2, format!("error setting '{name}' to '{value}': (2) No such file or directory"))
+                }
+                SetCommand::Injectargs => (22, format!(" failed to parse arguments: --{name},{value}")),
             });
         }
     };
     Err(match by {
-        By::Set => (22, format!("error setting '{name}' to '{value}': (22) Invalid argument: {why}")),
-        By::Injectargs => (22, format!("Parse error setting {name} to '{value}' using injectargs ({why}).")),
+        SetCommand::Set => (22, format!("error setting '{name}' to '{value}': (22) Invalid argument: {why}")),
+        SetCommand::Injectargs => {
+            (22, format!("Parse error setting {name} to '{value}' using injectargs ({why})."))
+        }
     })
 }
 
 /// Sets options while the process runs, all of them or none; answers in stock's words.
-pub fn set_all(config: &SharedConfig, pairs: &[(String, String)], by: By, way: &Way) -> Answer {
+pub fn set_all(
+    config: &SharedConfig,
+    pairs: &[(String, String)],
+    by: SetCommand,
+    observer: &ConfigObserver,
+) -> Answer {
     let mut all = Vec::new();
     for (name, value) in pairs {
         match checked(name, value, by) {
@@ -69,34 +78,34 @@ pub fn set_all(config: &SharedConfig, pairs: &[(String, String)], by: By, way: &
             Err(refusal) => return refusal,
         }
     }
-    let mut said = String::new();
+    let mut output = String::new();
     for (name, value) in &all {
         config.borrow_mut().set_checked(name, value);
-        said.push_str(&format!("{name} = '{value}' "));
-        if !(way.is_live)(name) {
-            said.push_str("(not observed, change may require restart) ");
+        output.push_str(&format!("{name} = '{value}' "));
+        if !(observer.is_live)(name) {
+            output.push_str("(not observed, change may require restart) ");
         }
     }
     let names: Vec<String> = all.into_iter().map(|(name, _)| name).collect();
-    match (way.on_change)(&names) {
-        Ok(()) => (0, said),
+    match (observer.on_change)(&names) {
+        Ok(()) => (0, output),
         Err(refusal) => refusal,
     }
 }
 
 /// How a process takes changes of its options.
 #[derive(Clone)]
-pub struct Way {
+pub struct ConfigObserver {
     /// Called with the names of options that changed; one that cannot be obeyed is refused.
     pub on_change: OnChange,
     /// True for an option whose change has an effect at once.
     pub is_live: fn(&str) -> bool,
 }
 
-impl Way {
+impl ConfigObserver {
     /// Those of the table of this crate are obeyed by who reads them.
-    pub fn of_table() -> Way {
-        Way { on_change: Rc::new(|_| Ok(())), is_live }
+    pub fn of_table() -> ConfigObserver {
+        ConfigObserver { on_change: Rc::new(|_| Ok(())), is_live }
     }
 }
 
@@ -119,17 +128,17 @@ pub fn register_common(
     config: &SharedConfig,
     perf: Rc<dyn Fn() -> PerfCounters>,
     log: Option<Log>,
-    way: Way,
+    observer: ConfigObserver,
 ) {
-    let way = {
+    let observer = {
         let (c, l) = (config.clone(), log.clone());
         let on_change: OnChange = Rc::new(move |names: &[String]| {
             if let Some(l) = l.as_ref().filter(|_| names.iter().any(|n| is_of_log(n))) {
                 l.configure(&c.borrow());
             }
-            (way.on_change)(names)
+            (observer.on_change)(names)
         });
-        Way { on_change, is_live: way.is_live }
+        ConfigObserver { on_change, is_live: observer.is_live }
     };
     let c = config.clone();
     socket.register("config show", "dump current config settings", move |_| {
@@ -183,19 +192,19 @@ pub fn register_common(
             }
         },
     );
-    let (c, w) = (config.clone(), way.clone());
+    let (c, w) = (config.clone(), observer.clone());
     socket.register(
         "config set name=var,type=CephString name=val,type=CephString,n=N",
         "config set <field> <val> [<val> ...]: set a config variable",
         move |v| {
             let var = text(v, "var").unwrap_or("").to_owned();
-            match set_all(&c, &[(var, words(v, "val"))], By::Set, &w) {
-                (0, said) => (0, pretty(&json!({"success": said}))),
+            match set_all(&c, &[(var, words(v, "val"))], SetCommand::Set, &w) {
+                (0, output) => (0, pretty(&json!({"success": output}))),
                 refused => refused,
             }
         },
     );
-    let (c, w) = (config.clone(), way.clone());
+    let (c, w) = (config.clone(), observer.clone());
     socket.register(
         "config unset name=var,type=CephString",
         "config unset <field>: unset a config variable",
@@ -213,7 +222,7 @@ pub fn register_common(
         "injectargs name=injected_args,type=CephString,n=N",
         "inject configuration arguments into running daemon",
         move |v| match stock::parse_injected(&words(v, "injected_args")) {
-            Ok(pairs) => set_all(&c, &pairs, By::Injectargs, &way),
+            Ok(pairs) => set_all(&c, &pairs, SetCommand::Injectargs, &observer),
             Err(why) => (22, why),
         },
     );
@@ -252,39 +261,39 @@ mod tests {
     fn config_is_read_changed_and_compared() {
         let config = SharedConfig::new(Config::new(Identity::new("osd", "1")));
         let s = AdminSocket::new("16.2.15");
-        let seen = Rc::new(RefCell::new(Vec::new()));
-        let seen2 = seen.clone();
+        let changes = Rc::new(RefCell::new(Vec::new()));
+        let seen2 = changes.clone();
         register_common(
             &s,
             &config,
             Rc::new(PerfCounters::new),
             None,
-            Way {
+            ConfigObserver {
                 on_change: Rc::new(move |n| {
                     seen2.borrow_mut().extend_from_slice(n);
                     Ok(())
                 }),
-                ..Way::of_table()
+                ..ConfigObserver::of_table()
             },
         );
-        let ask = |q: &str| String::from_utf8(crate::asok::to_bytes(s.answer(q))).unwrap();
+        let send = |q: &str| String::from_utf8(crate::asok::to_bytes(s.answer(q))).unwrap();
         let get = r#"{"prefix":"config get","var":"osd_max_backfills"}"#;
-        assert_eq!(ask(get), "{\n    \"osd_max_backfills\": \"1\"\n}\n");
-        ask(r#"{"prefix":"config set","var":"osd_max_backfills","val":["3"]}"#);
-        assert!(ask(get).contains("\"3\""));
+        assert_eq!(send(get), "{\n    \"osd_max_backfills\": \"1\"\n}\n");
+        send(r#"{"prefix":"config set","var":"osd_max_backfills","val":["3"]}"#);
+        assert!(send(get).contains("\"3\""));
         assert!(
-            ask(r#"{"prefix":"injectargs","injected_args":["--osd-max-backfills","4","--osd-data","x"]}"#)
+            send(r#"{"prefix":"injectargs","injected_args":["--osd-max-backfills","4","--osd-data","x"]}"#)
                 .contains("osd_data = 'x' (not observed, change may require restart)")
         );
-        assert!(ask(r#"{"prefix":"config set","var":"nope","val":"3"}"#).starts_with("ERROR: (2)"));
+        assert!(send(r#"{"prefix":"config set","var":"nope","val":"3"}"#).starts_with("ERROR: (2)"));
         assert!(
-            ask(r#"{"prefix":"config set","var":"osd_max_backfills","val":"x"}"#).starts_with("ERROR: (22)")
+            send(r#"{"prefix":"config set","var":"osd_max_backfills","val":"x"}"#).starts_with("ERROR: (22)")
         );
-        assert!(ask(r#"{"prefix":"config diff"}"#).contains("override"));
-        ask(r#"{"prefix":"config unset","var":"osd_max_backfills"}"#);
-        assert!(ask(get).contains("\"1\""));
-        assert_eq!(seen.borrow().len(), 4);
-        assert_eq!(ask(r#"{"prefix":"perf dump"}"#), "{}\n");
+        assert!(send(r#"{"prefix":"config diff"}"#).contains("override"));
+        send(r#"{"prefix":"config unset","var":"osd_max_backfills"}"#);
+        assert!(send(get).contains("\"1\""));
+        assert_eq!(changes.borrow().len(), 4);
+        assert_eq!(send(r#"{"prefix":"perf dump"}"#), "{}\n");
     }
 
     #[test]
@@ -295,23 +304,23 @@ mod tests {
             true => Err((22, "not that".to_owned())),
             false => Ok(()),
         };
-        let way = Way { on_change: Rc::new(refuses), ..Way::of_table() };
-        register_common(&s, &config, Rc::new(PerfCounters::new), None, way);
+        let observer = ConfigObserver { on_change: Rc::new(refuses), ..ConfigObserver::of_table() };
+        register_common(&s, &config, Rc::new(PerfCounters::new), None, observer);
         let inject =
             |text: &str| s.answer(&json!({"prefix": "injectargs", "injected_args": [text]}).to_string());
         let get = |var: &str| s.answer(&json!({"prefix": "config get", "var": var}).to_string()).1;
         assert!(get("osd_enable_op_tracker").contains("true"), "stock's default");
-        let said = inject("--no-osd_enable_op_tracker --osd-op-history-duration 500").1;
+        let output = inject("--no-osd_enable_op_tracker --osd-op-history-duration 500").1;
         let kept = "(not observed, change may require restart) ";
-        assert_eq!(said, format!("osd_enable_op_tracker = 'false' {kept}osd_op_history_duration = '500' "));
+        assert_eq!(output, format!("osd_enable_op_tracker = 'false' {kept}osd_op_history_duration = '500' "));
         assert!(
             get("osd-enable-op-tracker").contains("false") && get("osd_op_history_duration").contains("500")
         );
         // One that is wrong, and nothing of the others happens.
         let (errno, text) = inject("--mon-lease 6 --osd-scrub-auto-repair-num-errors -1");
         assert_eq!(errno, 22);
-        let wanted = "Parse error setting osd_scrub_auto_repair_num_errors to '-1' using injectargs";
-        assert!(text.starts_with(wanted), "{text}");
+        let expected = "Parse error setting osd_scrub_auto_repair_num_errors to '-1' using injectargs";
+        assert!(text.starts_with(expected), "{text}");
         assert!(get("mon_lease").contains("\"5.000000\""));
         assert_eq!(inject("--nope 3"), (22, " failed to parse arguments: --nope,3".into()));
         assert_eq!(inject("--osd_op_history_duration").0, 22);

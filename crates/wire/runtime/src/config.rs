@@ -472,10 +472,10 @@ mod tests {
         c.set(Source::CmdLine, "rbd_cache_size", "1M").unwrap();
         assert_eq!(c.get("rbd_cache_size").as_deref(), Some("1048576"));
         assert!(matches!(c.set(Source::Override, "rbd_cache", "maybe"), Err(SetError::Invalid { .. })));
-        let said =
+        let output =
             [("mon_host", "1.2.3.4"), ("keyring", "/x"), ("rbd_cache", "false"), ("rbd_cache_size", "2M")];
-        let said = said.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
-        assert_eq!(c.set_mon_values(&said), ["rbd_cache"]);
+        let output = output.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        assert_eq!(c.set_mon_values(&output), ["rbd_cache"]);
         assert_eq!(c.str("mon_host"), "");
         let other = Config::new(Identity::new("client", "x"));
         assert_ne!(c.expand("$cctid"), other.expand("$cctid"), "clients of a process have different sockets");

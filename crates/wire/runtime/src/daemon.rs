@@ -225,7 +225,7 @@ pub fn become_user(config: &Config) -> Result<(), StartError> {
 
 /// What the outside asks of a daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum DaemonSignal {
     /// SIGTERM or SIGINT: stop.
     Stop,
     /// SIGHUP: reopen logs.
@@ -262,11 +262,11 @@ impl Signals {
         Ok(Signals { term: signal(SignalKind::terminate())?, int: signal(SignalKind::interrupt())?, hup })
     }
     /// Waits for the next one.
-    pub async fn next(&mut self) -> Ask {
+    pub async fn next(&mut self) -> DaemonSignal {
         tokio::select! {
-            _ = self.term.recv() => Ask::Stop,
-            _ = self.int.recv() => Ask::Stop,
-            _ = self.hup.recv() => Ask::Reopen,
+            _ = self.term.recv() => DaemonSignal::Stop,
+            _ = self.int.recv() => DaemonSignal::Stop,
+            _ = self.hup.recv() => DaemonSignal::Reopen,
         }
     }
 }

@@ -163,7 +163,7 @@ fn open(path: &Path) -> io::Result<File> {
 pub struct Logging {
     /// The log.
     pub log: Log,
-    _here: DefaultGuard,
+    _thread_guard: DefaultGuard,
 }
 
 /// A handle on the process's log.
@@ -202,7 +202,7 @@ impl Log {
 
     fn of_guest(config: &Config) -> Logging {
         let (log, to) = Log::make(config, true);
-        Logging { log, _here: dispatcher::set_default(&to.into()) }
+        Logging { log, _thread_guard: dispatcher::set_default(&to.into()) }
     }
 
     fn make(config: &Config, is_guest: bool) -> (Log, impl Subscriber + Send + Sync + 'static) {

@@ -7,7 +7,7 @@
 
 use crate::actions::{self, Action};
 use crate::asok::{AdminSocket, BoundSocket};
-use crate::common::{Way, register_common};
+use crate::common::{ConfigObserver, register_common};
 use crate::config::{Config, SetError};
 use crate::daemon::{self, PidFile, Ready, Role, Signals};
 use crate::flags::DaemonArgs;
@@ -156,8 +156,8 @@ impl Process {
     }
 
     /// Registers the admin commands that every daemon has.
-    pub fn register_common(&self, perf: Rc<dyn Fn() -> PerfCounters>, way: Way) {
-        register_common(&self.admin, &self.config, perf, Some(self.log.clone()), way);
+    pub fn register_common(&self, perf: Rc<dyn Fn() -> PerfCounters>, observer: ConfigObserver) {
+        register_common(&self.admin, &self.config, perf, Some(self.log.clone()), observer);
     }
 
     /// Takes over what the monitors' configuration says to this process.
@@ -168,7 +168,7 @@ impl Process {
 
 /// Answers a command that came by `ceph tell` and is for the process, not for its core. `process` is missing
 /// while the daemon starts.
-pub fn answer_told(process: Option<&Process>, command: &str) -> MCommandReply {
+pub fn answer_tell(process: Option<&Process>, command: &str) -> MCommandReply {
     let (errno, text) = match process {
         Some(p) => p.admin.answer(command),
         None => (11, "not ready yet".to_owned()),
@@ -208,16 +208,20 @@ mod tests {
         start.config.set(crate::Source::CmdLine, "admin_socket", socket).unwrap();
         let serve = async |mut daemon: Daemon| -> anyhow::Result<()> {
             assert!(pid.exists());
-            assert_eq!(answer_told(None, "help").r, -11, "it is not ready yet");
+            assert_eq!(answer_tell(None, "help").r, -11, "it is not ready yet");
             let process = daemon.process.clone();
-            process.register_common(Rc::new(PerfCounters::new), Way::of_table());
+            process.register_common(Rc::new(PerfCounters::new), ConfigObserver::of_table());
             rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::HUP)?;
             let mut open = daemon.open()?;
-            assert_eq!(open.signals.next().await, daemon::Ask::Reopen, "a SIGHUP during the start counts");
+            assert_eq!(
+                open.signals.next().await,
+                daemon::DaemonSignal::Reopen,
+                "a SIGHUP during the start counts"
+            );
             assert!(asok.exists());
-            let said = answer_told(Some(&process), r#"{"prefix":"config get","var":"osd_max_backfills"}"#);
-            assert!(said.r == 0 && said.data.windows(3).any(|w| w == b"\"3\""), "{said:?}");
-            assert_eq!(answer_told(Some(&process), "no such command").r, -22);
+            let output = answer_tell(Some(&process), r#"{"prefix":"config get","var":"osd_max_backfills"}"#);
+            assert!(output.r == 0 && output.data.windows(3).any(|w| w == b"\"3\""), "{output:?}");
+            assert_eq!(answer_tell(Some(&process), "no such command").r, -22);
             drop(open);
             assert!(!asok.exists() && pid.exists(), "the pid file stays until the daemon has ended");
             anyhow::bail!("as planned")

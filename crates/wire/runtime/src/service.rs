@@ -4,7 +4,7 @@
 //! not start as a [`Program`](crate::Program). This gives them the same behaviour towards an operator.
 
 use crate::config::{Config, Source};
-use crate::daemon::{self, Ask, PidFile, Signals};
+use crate::daemon::{self, DaemonSignal, PidFile, Signals};
 use crate::log::Log;
 use anyhow::Context;
 use std::path::Path;
@@ -43,9 +43,9 @@ impl Service {
     }
 
     /// Waits for the next signal. After SIGHUP the log has been reopened.
-    pub async fn next_signal(&mut self) -> Ask {
+    pub async fn next_signal(&mut self) -> DaemonSignal {
         let signal = self.signals.next().await;
-        if signal == Ask::Reopen {
+        if signal == DaemonSignal::Reopen {
             self.log.reopen();
         }
         signal
@@ -53,6 +53,6 @@ impl Service {
 
     /// Waits for SIGTERM or SIGINT, and reopens the log at each SIGHUP meanwhile.
     pub async fn stopped(&mut self) {
-        while self.next_signal().await == Ask::Reopen {}
+        while self.next_signal().await == DaemonSignal::Reopen {}
     }
 }

@@ -14,11 +14,11 @@ pub const CONSOLE_CA: &str = "console-ca.pem";
 /// The variable of an `openrc` by which loligo's own tools pin the CA.
 pub const FINGERPRINT_VARIABLE: &str = "OS_LOLIGO_CA_SHA256";
 
-fn shell_word(path: &Path) -> String {
+fn shell_quote(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
-fn yaml_word(path: &Path) -> String {
+fn yaml_quote(path: &Path) -> String {
     serde_json::Value::from(path.display().to_string()).to_string()
 }
 
@@ -33,7 +33,7 @@ pub fn variable<'a>(openrc: &'a str, name: &str) -> Option<&'a str> {
 /// An `openrc` or `clouds.yaml` that has moved, together with the CA, to another folder.
 pub fn moved(text: &str, from: &Path, to: &Path) -> String {
     let (from, to) = (from.join(CA), to.join(CA));
-    text.replace(&shell_word(&from), &shell_word(&to)).replace(&yaml_word(&from), &yaml_word(&to))
+    text.replace(&shell_quote(&from), &shell_quote(&to)).replace(&yaml_quote(&from), &yaml_quote(&to))
 }
 
 /// Writes the CAs beside an `openrc`, and turns it and the `clouds.yaml` there from `http` to `https`. What
@@ -66,7 +66,7 @@ pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
     if let Some(text) = secure_yaml(&read(&yaml), url, &https, &ca) {
         write_secret(&yaml, &text)?;
     }
-    let (text, ca) = (text.replace(url, &https), shell_word(&ca));
+    let (text, ca) = (text.replace(url, &https), shell_quote(&ca));
     let added = format!("export OS_CACERT={ca}\nexport {FINGERPRINT_VARIABLE}={pins}\n");
     write_secret(&openrc, &format!("{}\n{added}", text.trim_end()))
 }
@@ -77,6 +77,6 @@ fn secure_yaml(text: &str, url: &str, https: &str, ca: &Path) -> Option<String> 
     let at = lines.iter().position(|line| line.contains("auth_url:") && line.contains(url))?;
     lines[at] = lines[at].replace(url, https);
     let auth = lines[..at].iter().rposition(|line| line.trim() == "auth:")?;
-    lines.insert(auth, lines[auth].replace("auth:", &format!("cacert: {}", yaml_word(ca))));
+    lines.insert(auth, lines[auth].replace("auth:", &format!("cacert: {}", yaml_quote(ca))));
     Some(lines.join("\n") + "\n")
 }

@@ -233,24 +233,24 @@ pub(super) fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> 
         let mut job = Job::new(job_name, subject, &format!("xtask clients {name}"), seconds, cores)
             .running(subjects)
             .reading(&format!("tests/clients/{name}.sh"))
-            .sharing(tier == Tier::Short || !script.says("runs-alone"));
-        if script.says("needs-stock-daemons") {
+            .sharing(tier == Tier::Short || !script.has_directive("runs-alone"));
+        if script.has_directive("needs-stock-daemons") {
             job = job.memory(3000);
         }
         if !script.values("needs-example").is_empty() {
             job = job.after(&["build"]);
         }
-        if script.says("needs-python-tools") {
+        if script.has_directive("needs-python-tools") {
             job = job.after(&["python-tools"]);
         }
-        if script.says("needs-horizon") {
+        if script.has_directive("needs-horizon") {
             job = job.after(&["horizon"]);
         }
-        if script.says("downloads") {
+        if script.has_directive("downloads") {
             return job;
         }
-        let has_guests =
-            script.says("boots-guests") || (script.says("needs-libvirt") && script.says("needs-openstack"));
+        let has_guests = script.has_directive("boots-guests")
+            || (script.has_directive("needs-libvirt") && script.has_directive("needs-openstack"));
         if has_guests { job.with_guests() } else { job.isolated() }
     };
     let of_release = |number: &str| job(&format!("{name}@{number}")).args(&["--release", number]);

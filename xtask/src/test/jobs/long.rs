@@ -3,10 +3,10 @@
 use super::job::{
     Job, PROGRAM, Tier, build, build_dev, build_dist, packages, rows_of, script, seeds, torture,
 };
-use crate::test::scripts::STORIES;
+use crate::test::scripts::SCENARIOS;
 use crate::util;
 
-fn story(&(name, seconds): &(&str, u32)) -> Job {
+fn scenario(&(name, seconds): &(&str, u32)) -> Job {
     let file = format!("tests/deploy/stories/{name}.py");
     let mut job = Job::new(&format!("deploy/{name}"), "tools", &format!("xtask deploy {name}"), seconds, 0.7);
     let text = std::fs::read_to_string(util::root().join(&file)).unwrap_or_default();
@@ -91,7 +91,7 @@ pub fn jobs() -> anyhow::Result<Vec<Job>> {
         )
         .env("LOLIGO_LONG", "1"),
     ];
-    jobs.extend(STORIES.iter().map(story));
+    jobs.extend(SCENARIOS.iter().map(scenario));
     for row in rows_of(Tier::Long) {
         jobs.extend(script(row, Tier::Long)?.into_iter().map(|job| {
             let job = job.shipped().env("LOLIGO_LONG", "1");

@@ -5,7 +5,7 @@ mod job;
 mod long;
 mod short;
 
-use super::scripts::{SCRIPTS, STORIES};
+use super::scripts::{SCENARIOS, SCRIPTS};
 use crate::clients::Script;
 use crate::{util, workspace};
 use anyhow::ensure;
@@ -19,7 +19,7 @@ pub fn ensure_all_have_rows() -> anyhow::Result<()> {
     }
     for file in std::fs::read_dir(util::root().join("tests/deploy/stories"))? {
         let file = file?.file_name().to_string_lossy().into_owned();
-        let has_row = file.strip_suffix(".py").is_none_or(|name| STORIES.iter().any(|row| row.0 == name));
+        let has_row = file.strip_suffix(".py").is_none_or(|name| SCENARIOS.iter().any(|row| row.0 == name));
         ensure!(has_row, "the story {file} has no row in {TABLE}");
     }
     for package in workspace::packages()? {
@@ -81,7 +81,7 @@ mod tests {
     fn a_name_calls_its_family() {
         let all = of(Tier::Long).unwrap();
         let called = |name| all.iter().filter(|job| job.is_called(name)).count();
-        assert_eq!([called("deploy"), called("sim"), called("mixed/upgrade@0.2")], [STORIES.len(), 1, 1]);
+        assert_eq!([called("deploy"), called("sim"), called("mixed/upgrade@0.2")], [SCENARIOS.len(), 1, 1]);
         assert_eq!(called("mixed/upgrade"), releases::select("0.2..").unwrap().len());
     }
 }

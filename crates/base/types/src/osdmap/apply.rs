@@ -83,7 +83,7 @@ impl OsdMap {
 
     /// Sets `inc.full_crc` to the crc of the map that it leads to from here, and returns that map. `features`
     /// must be those that `inc` and the stored full map are encoded with.
-    pub fn seal_incremental(
+    pub fn set_full_crc(
         &self,
         inc: &mut OsdMapIncremental,
         features: Features,

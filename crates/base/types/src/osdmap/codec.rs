@@ -159,7 +159,7 @@ impl Decode for OsdMap {
             return Err(DencError::TooOld { what: "OSDMap", version: v, oldest: 8 });
         }
         let mut m = OsdMap::default();
-        let mut seen = body.clone();
+        let mut lookahead = body.clone();
         let (v, mut part) = body.open_known("OSDMap client part", CLIENT_V)?;
         if v < 6 {
             return Err(DencError::TooOld { what: "OSDMap client part", version: v, oldest: 6 });
@@ -170,8 +170,8 @@ impl Decode for OsdMap {
             return Err(DencError::TooOld { what: "OSDMap OSD part", version: v, oldest: 5 });
         }
         m.decode_osd(&mut part, v)?;
-        seen.skip(body.position() - seen.position())?;
-        let found = ceph_crc(seen.consumed_since(from));
+        lookahead.skip(body.position() - lookahead.position())?;
+        let found = ceph_crc(lookahead.consumed_since(from));
         let expected = body.u32()?;
         if found != expected {
             return Err(DencError::Crc { what: "OSDMap", expected, found });

@@ -28,10 +28,10 @@ pub fn with_right_crc(data: &[u8]) -> Bytes {
 }
 
 /// An incremental with a right crc, that promises nothing of the map that it leads to.
-pub fn without_promise(data: &[u8]) -> Bytes {
+pub fn without_full_crc(data: &[u8]) -> Bytes {
     let mut v = data.to_vec();
-    if let Some(promise) = v.last_chunk_mut::<4>() {
-        *promise = [0; 4];
+    if let Some(full_crc) = v.last_chunk_mut::<4>() {
+        *full_crc = [0; 4];
     }
     with_crc(&v, 8)
 }

@@ -216,7 +216,7 @@ impl Decode for OsdMapIncremental {
         if v < 8 {
             return Err(DencError::TooOld { what: "OSDMap::Incremental", version: v, oldest: 8 });
         }
-        let mut seen = body.clone();
+        let mut lookahead = body.clone();
         let mut inc = OsdMapIncremental::default();
         let (v, mut part) = body.open_known("OSDMap::Incremental client part", 9)?;
         if v < 5 {
@@ -228,8 +228,8 @@ impl Decode for OsdMapIncremental {
             return Err(DencError::TooOld { what: "OSDMap::Incremental OSD part", version: v, oldest: 6 });
         }
         inc.decode_osd(&mut part, v)?;
-        seen.skip(body.position() - seen.position())?;
-        let front = crc32c::crc32c(seen.consumed_since(from));
+        lookahead.skip(body.position() - lookahead.position())?;
+        let front = crc32c::crc32c(lookahead.consumed_since(from));
         let expected = body.u32()?;
         let tail = body.peek_rest();
         let found = !crc32c::crc32c_append(front, tail);

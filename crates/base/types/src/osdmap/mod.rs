@@ -23,7 +23,7 @@ mod placement;
 
 pub use apply::ApplyError;
 pub use create::NewMap;
-pub use fuzz::{fuzz_incremental, fuzz_osdmap, with_right_crc, without_promise};
+pub use fuzz::{fuzz_incremental, fuzz_osdmap, with_right_crc, without_full_crc};
 pub use incremental::OsdMapIncremental;
 pub use map::{
     AFFINITY_MAX, Blocklist, EcProfiles, OSDS_MAX, OsdMap, PoolSnaps, StretchMode, WEIGHT_IN, WEIGHT_OUT,

@@ -1,7 +1,7 @@
 //! Completions, and calls that do not wait.
 
-use crate::border::{Arg, Handle, Input, Out, Room, Text, answer};
 use crate::completion::{Callback, Completion};
+use crate::ffi::{Arg, Handle, Input, Out, OutBuffer, Text, answer};
 use crate::rados::IoCtx;
 use crate::rados::ioctx::number;
 use crate::rados::objects::{self, payload};
@@ -129,8 +129,8 @@ extern "C" fn rados_aio_flush_async(io: Handle<IoCtx>, call: Call) -> c_int {
 fn start(io: Handle<IoCtx>, name: Text, call: Call, op: impl FnOnce() -> Result<Op, Errno>) -> c_int {
     answer(|| {
         let io = io.share()?;
-        let ask = io.request(&name, op()?)?;
-        io.submit(call, ask, number)
+        let request = io.request(&name, op()?)?;
+        io.submit(call, request, number)
     })
 }
 
@@ -139,13 +139,13 @@ fn start_into(
     io: Handle<IoCtx>,
     name: Text,
     call: Call,
-    (to, size): (Room, usize),
+    (to, size): (OutBuffer, usize),
     op: impl FnOnce() -> Result<Op, Errno>,
 ) -> c_int {
     answer(|| {
         let io = io.share()?;
-        let ask = io.request(&name, op()?)?;
-        io.submit(call, ask, move |answer| objects::output(answer, to, size))
+        let request = io.request(&name, op()?)?;
+        io.submit(call, request, move |answer| objects::output(answer, to, size))
     })
 }
 
@@ -154,7 +154,7 @@ extern "C" fn rados_aio_read(
     io: Handle<IoCtx>,
     name: Text,
     call: Call,
-    to: Room,
+    to: OutBuffer,
     len: usize,
     offset: u64,
 ) -> c_int {
@@ -229,8 +229,8 @@ extern "C" fn rados_aio_stat(
 ) -> c_int {
     answer(|| {
         let io = io.share()?;
-        let ask = io.request(&name, Op::read().stat())?;
-        io.submit(call, ask, move |answer| objects::stat(answer, size, mtime))
+        let request = io.request(&name, Op::read().stat())?;
+        io.submit(call, request, move |answer| objects::stat(answer, size, mtime))
     })
 }
 
@@ -243,7 +243,7 @@ extern "C" fn rados_aio_exec(
     method: Text,
     input: Input,
     input_len: usize,
-    to: Room,
+    to: OutBuffer,
     size: usize,
 ) -> c_int {
     start_into(io, name, call, (to, size), || objects::call(&class, &method, &input, input_len))
@@ -255,7 +255,7 @@ extern "C" fn rados_aio_getxattr(
     name: Text,
     call: Call,
     xattr: Text,
-    to: Room,
+    to: OutBuffer,
     size: usize,
 ) -> c_int {
     start_into(io, name, call, (to, size), || Ok(Op::read().get_xattr(xattr.bytes()?)))
@@ -287,8 +287,8 @@ extern "C" fn rados_aio_getxattrs(
 ) -> c_int {
     answer(|| {
         let io = io.share()?;
-        let ask = io.request(&name, Op::read().get_xattrs())?;
-        io.submit(call, ask, move |answer| {
+        let request = io.request(&name, Op::read().get_xattrs())?;
+        io.submit(call, request, move |answer| {
             number(answer)?;
             let pairs = Iter::default();
             pairs.set(op::pairs(&answer.output(0))?);

@@ -1,6 +1,6 @@
 //! What pools are used for, and what their applications say of them.
 
-use crate::border::{Handle, Out, Room, Text, answer};
+use crate::ffi::{Handle, Out, OutBuffer, Text, answer};
 use crate::rados::IoCtx;
 use rados::Errno;
 use serde_json::json;
@@ -27,12 +27,12 @@ fn fill<'a>(texts: impl Iterator<Item = &'a String>) -> Vec<u8> {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_application_list(io: Handle<IoCtx>, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rados_application_list(io: Handle<IoCtx>, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let apps = io.get()?.pool_info(|p| fill(p.application_metadata.keys()))?;
-        let room = size.get()?;
+        let capacity = size.get()?;
         size.set(apps.len());
-        to.fill(room, &apps).map(|()| 0)
+        to.fill(capacity, &apps).map(|()| 0)
     })
 }
 
@@ -49,15 +49,15 @@ extern "C" fn rados_application_metadata_get(
     io: Handle<IoCtx>,
     app: Text,
     key: Text,
-    to: Room,
+    to: OutBuffer,
     size: Out<usize>,
 ) -> c_int {
     answer(|| {
         let metadata = io.get()?.app_metadata(&app)?;
         let value = metadata.get(key.str()?).ok_or(Errno::ENOENT)?;
-        let room = size.get()?;
+        let buffer = size.get()?;
         size.set(value.len() + 1);
-        to.fill_text(room, value.as_bytes()).map(|()| 0)
+        to.fill_text(buffer, value.as_bytes()).map(|()| 0)
     })
 }
 
@@ -86,18 +86,18 @@ extern "C" fn rados_application_metadata_remove(io: Handle<IoCtx>, app: Text, ke
 extern "C" fn rados_application_metadata_list(
     io: Handle<IoCtx>,
     app: Text,
-    keys: Room,
+    keys: OutBuffer,
     keys_size: Out<usize>,
-    values: Room,
+    values: OutBuffer,
     values_size: Out<usize>,
 ) -> c_int {
     answer(|| {
         let metadata = io.get()?.app_metadata(&app)?;
         let (all_keys, all_values) = (fill(metadata.keys()), fill(metadata.values()));
-        let (keys_room, values_room) = (keys_size.get()?, values_size.get()?);
+        let (keys_capacity, values_capacity) = (keys_size.get()?, values_size.get()?);
         keys_size.set(all_keys.len());
         values_size.set(all_values.len());
-        keys.fill(keys_room, &all_keys)?;
-        values.fill(values_room, &all_values).map(|()| 0)
+        keys.fill(keys_capacity, &all_keys)?;
+        values.fill(values_capacity, &all_values).map(|()| 0)
     })
 }

@@ -1,6 +1,6 @@
 //! [`Client`]: what a `rados_t` leads to. First only a configuration, then a connection, too.
 
-use crate::border::at_exit;
+use crate::ffi::at_exit;
 use crate::finisher::Finisher;
 use crate::rados::state::{Reporter, Watches};
 use rados::{Cluster, Conf, Errno, Local};
@@ -83,7 +83,7 @@ impl Client {
     }
 
     /// The same for requests to the monitors: for `rados_mon_op_timeout` at most.
-    pub fn ask_monitors<T, F>(&self, work: impl FnOnce(Local) -> F + Send + 'static) -> Result<T, Errno>
+    pub fn call_monitors<T, F>(&self, work: impl FnOnce(Local) -> F + Send + 'static) -> Result<T, Errno>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Errno>> + 'static,

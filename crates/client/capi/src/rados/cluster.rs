@@ -1,6 +1,6 @@
 //! The connection, and facts about the cluster.
 
-use crate::border::{Given, Handle, Out, Room, Text, answer};
+use crate::ffi::{Given, Handle, Out, OutBuffer, Text, answer};
 use crate::rados::Client;
 use rados::{Errno, Rados, monitors};
 use serde_json::json;
@@ -33,7 +33,7 @@ extern "C" fn rados_get_instance_id(client: Handle<Client>) -> u64 {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_cluster_fsid(client: Handle<Client>, to: Room, size: usize) -> c_int {
+extern "C" fn rados_cluster_fsid(client: Handle<Client>, to: OutBuffer, size: usize) -> c_int {
     answer(|| {
         let fsid = client.get()?.cluster()?.map().fsid.to_string();
         to.fill_text(size, fsid.as_bytes())?;
@@ -58,7 +58,7 @@ struct Stat {
 #[unsafe(no_mangle)]
 extern "C" fn rados_cluster_stat(client: Handle<Client>, to: Out<Stat>) -> c_int {
     answer(|| {
-        let s = client.get()?.ask_monitors(|local| async move { monitors::statfs(&local, None).await })?;
+        let s = client.get()?.call_monitors(|local| async move { monitors::statfs(&local, None).await })?;
         let (kb, kb_used, kb_avail, num_objects) = (s.kb, s.kb_used, s.kb_avail, s.num_objects);
         to.needed()?.set(Stat { kb, kb_used, kb_avail, num_objects });
         Ok(0)

@@ -3,11 +3,11 @@
 //! Those for the monitors as a service go over the client's own session. For one daemon that is named, a
 //! session is opened and closed again.
 
-use crate::border::{Given, Handle, Input, List, Out, Room, Text, answer, give};
+use crate::ffi::{Given, Handle, Input, List, Out, OutBuffer, Text, answer, give};
 use crate::rados::Client;
 use crate::rados::pools::fill_names;
 use bytes::Bytes;
-use monc::{Answer, Teller, failed};
+use monc::{Answer, TellClient, failed};
 use rados::Errno;
 use rados::monitors::{self, CommandAnswer};
 use serde_json::Value;
@@ -45,9 +45,9 @@ struct Outputs {
 
 impl Outputs {
     /// Gives both, or nulls for an error; answers the command's code. (Programs free both in any case.)
-    fn fill(self, asked: impl FnOnce() -> Result<Answer, Errno>) -> c_int {
+    fn fill(self, run: impl FnOnce() -> Result<Answer, Errno>) -> c_int {
         answer(|| {
-            let answer = asked().unwrap_or_else(failed);
+            let answer = run().unwrap_or_else(failed);
             give(self.output, self.output_len, &answer.outbl);
             give(self.text, self.text_len, answer.outs.as_bytes());
             Ok(answer.code)
@@ -61,18 +61,18 @@ fn tell<F: Future<Output = Answer>>(
     timeout_option: &str,
     command: Result<Command, Errno>,
     to: Outputs,
-    ask: impl FnOnce(Rc<Teller>, Command) -> F + Send,
+    send: impl FnOnce(Rc<TellClient>, Command) -> F + Send,
 ) -> c_int {
     to.fill(|| {
         let command = command?;
-        client.get()?.tell_within(timeout_option, |daemons| async move { Ok(ask(daemons, command).await) })
+        client.get()?.tell_within(timeout_option, |daemons| async move { Ok(send(daemons, command).await) })
     })
 }
 
 impl Client {
     /// Sends a command to the monitors.
     fn command(&self, text: String, input: Bytes) -> Result<Answer, Errno> {
-        self.ask_monitors(|local| async move {
+        self.call_monitors(|local| async move {
             let CommandAnswer { code, text: outs, output: outbl } =
                 monitors::command(&local, &text, input).await;
             Ok(Answer { code, outs, outbl })
@@ -91,7 +91,7 @@ impl Client {
     /// too.
     pub fn tell<T: Send, F: Future<Output = Result<T, Errno>>>(
         &self,
-        work: impl FnOnce(Rc<Teller>) -> F + Send,
+        work: impl FnOnce(Rc<TellClient>) -> F + Send,
     ) -> Result<T, Errno> {
         self.tell_within(MON_TIMEOUT, work)
     }
@@ -100,18 +100,18 @@ impl Client {
     fn tell_within<T: Send, F: Future<Output = Result<T, Errno>>>(
         &self,
         timeout_option: &str,
-        work: impl FnOnce(Rc<Teller>) -> F + Send,
+        work: impl FnOnce(Rc<TellClient>) -> F + Send,
     ) -> Result<T, Errno> {
         let conf = self.conf().clone();
         let limit = self.limit(timeout_option).unwrap_or(Duration::MAX);
         let main = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let runtime = runtime.map_err(|_| Errno::EAGAIN)?;
-            let told = async {
+            let response = async {
                 let work = async { work(Rc::new(conf.teller().await?)).await };
                 tokio::time::timeout(limit, work).await.unwrap_or(Err(Errno::ETIMEDOUT))
             };
-            tokio::task::LocalSet::new().block_on(&runtime, told)
+            tokio::task::LocalSet::new().block_on(&runtime, response)
         };
         // The caller may be a thread of another runtime, which cannot run ours.
         std::thread::scope(|s| s.spawn(main).join()).unwrap_or(Err(Errno::EIO))
@@ -268,14 +268,19 @@ extern "C" fn rados_ping_monitor(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_inconsistent_pg_list(client: Handle<Client>, pool: i64, to: Room, size: usize) -> c_int {
+extern "C" fn rados_inconsistent_pg_list(
+    client: Handle<Client>,
+    pool: i64,
+    to: OutBuffer,
+    size: usize,
+) -> c_int {
     answer(|| {
         let command = serde_json::json!({
             "prefix": "pg ls", "pool": pool, "states": ["inconsistent"], "format": "json",
         });
-        let ask =
-            |to: Rc<Teller>| async move { Ok(to.manager(None, command.to_string(), Bytes::new()).await) };
-        let answer = client.get()?.tell(ask)?;
+        let request =
+            |to: Rc<TellClient>| async move { Ok(to.manager(None, command.to_string(), Bytes::new()).await) };
+        let answer = client.get()?.tell(request)?;
         if answer.code < 0 {
             return Err(Errno::new(-answer.code));
         }

@@ -1,6 +1,6 @@
 //! Making a client, and its configuration.
 
-use crate::border::{Handle, List, Out, Room, Text, answer};
+use crate::ffi::{Handle, List, Out, OutBuffer, Text, answer};
 use crate::rados::Client;
 use rados::{Conf, ConfError, Errno};
 use runtime::Source;
@@ -153,7 +153,7 @@ extern "C" fn rados_conf_set(client: Handle<Client>, option: Text, value: Text) 
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_conf_get(client: Handle<Client>, option: Text, to: Room, size: usize) -> c_int {
+extern "C" fn rados_conf_get(client: Handle<Client>, option: Text, to: OutBuffer, size: usize) -> c_int {
     answer(|| {
         let value = client.get()?.conf().get(option_name(&option)?).ok_or(Errno::ENOENT)?;
         to.fill_text(size, &runtime::escaped::to_bytes(&value)).map(|()| 0).map_err(|e| match e {

@@ -1,9 +1,9 @@
 //! [`IoCtx`]: what a `rados_ioctx_t` leads to. A pool, and how its objects are asked.
 
-use crate::border::{Handle, Room, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Handle, OutBuffer, Text, answer};
 use crate::rados::Client;
-use crate::rados::flights::Flights;
+use crate::rados::in_flight::InFlightWrites;
 use messages::OsdFlags;
 use rados::{Answer, Ask, Cluster, Errno, Local, Op, Pool};
 use std::ffi::{c_int, c_uint};
@@ -20,7 +20,7 @@ pub struct IoCtx {
     pool: Mutex<Pool<Cluster>>,
     /// Of the object that was used last by a call that waits.
     last_version: AtomicU64,
-    writes: Flights,
+    writes: InFlightWrites,
 }
 
 impl IoCtx {
@@ -28,7 +28,7 @@ impl IoCtx {
     pub fn new(client: Arc<Client>, pool: PoolId) -> Result<IoCtx, Errno> {
         let cluster = client.cluster()?.clone();
         let pool = Pool::new(cluster.clone(), pool);
-        let (pool, last_version, writes) = (Mutex::new(pool), AtomicU64::new(0), Flights::default());
+        let (pool, last_version, writes) = (Mutex::new(pool), AtomicU64::new(0), InFlightWrites::default());
         Ok(IoCtx { client, cluster, pool, last_version, writes })
     }
 
@@ -55,14 +55,14 @@ impl IoCtx {
     }
 
     /// Runs an operation and waits for it, whatever the answer says.
-    pub fn ask(&self, name: &Text, op: Op) -> Result<Answer, Errno> {
+    pub fn execute(&self, name: &Text, op: Op) -> Result<Answer, Errno> {
         let answer = self.cluster.ask_blocking(self.request(name, op)?);
         self.last_version.store(answer.user_version, Ordering::Relaxed);
         Ok(answer)
     }
     /// Runs an operation and waits for its success.
     pub fn operate(&self, name: &Text, op: Op) -> Result<Answer, Errno> {
-        self.ask(name, op)?.checked()
+        self.execute(name, op)?.checked()
     }
     /// The same, when nothing but the number matters.
     pub fn change(&self, name: &Text, op: Op) -> Result<c_int, Errno> {
@@ -83,14 +83,14 @@ impl IoCtx {
     pub fn submit(
         self: Arc<IoCtx>,
         call: Handle<Completion>,
-        ask: Ask,
+        request: Ask,
         result: impl FnOnce(&Answer) -> Result<i64, Errno> + Send + 'static,
     ) -> Result<c_int, Errno> {
         let (call, io) = (call.share()?, self.clone());
-        let flight = ask.flags.has(OsdFlags::WRITE).then(|| self.writes.start());
+        let flight = request.flags.has(OsdFlags::WRITE).then(|| self.writes.start());
         let id = self.cluster.ask_id();
         call.set_request(id.0);
-        self.cluster.ask_then(id, ask, move |answer| {
+        self.cluster.ask_then(id, request, move |answer| {
             let result = result(&answer).unwrap_or_else(|e| e.negated().into());
             call.finish(&io.client.finisher, result, answer.user_version);
             if let Some(flight) = flight {
@@ -170,7 +170,7 @@ extern "C" fn rados_ioctx_set_namespace(io: Handle<IoCtx>, nspace: Text) {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_get_namespace(io: Handle<IoCtx>, to: Room, size: c_uint) -> c_int {
+extern "C" fn rados_ioctx_get_namespace(io: Handle<IoCtx>, to: OutBuffer, size: c_uint) -> c_int {
     answer(|| {
         let nspace = io.get()?.settings().nspace.clone();
         to.fill_text(size as usize, &nspace)?;

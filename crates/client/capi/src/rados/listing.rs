@@ -1,6 +1,6 @@
 //! Listings of objects: one after the other, or pieces between two cursors.
 
-use crate::border::{Given, Handle, Input, Out, Owned, Text, answer};
+use crate::ffi::{Given, Handle, Input, Out, Owned, Text, answer};
 use crate::rados::IoCtx;
 use rados::op::Listed;
 use rados::{Cursor, Errno, Rados};
@@ -44,7 +44,7 @@ impl IoCtx {
         Ok(found)
     }
     /// An object's place in the order of listings.
-    fn place(&self, of: &Listed) -> Result<HObject, Errno> {
+    fn position(&self, of: &Listed) -> Result<HObject, Errno> {
         let pool = self.settings().id;
         let locator =
             ObjectLocator { key: of.key.clone(), nspace: of.nspace.clone(), ..ObjectLocator::pool(pool) };
@@ -132,8 +132,10 @@ extern "C" fn rados_nobjects_list_next2(
 
 impl Listing {
     /// Where the program is: at the object that it got last.
-    fn here(&self) -> Result<Cursor, Errno> {
-        self.found.front().map_or_else(|| Ok(self.cursor.clone()), |(now, _)| self.io.place(now).map(Cursor))
+    fn current(&self) -> Result<Cursor, Errno> {
+        self.found
+            .front()
+            .map_or_else(|| Ok(self.cursor.clone()), |(now, _)| self.io.position(now).map(Cursor))
     }
     fn seek(&mut self, to: Cursor) -> u32 {
         let hash = to.0.hash;
@@ -145,7 +147,7 @@ impl Listing {
 
 #[unsafe(no_mangle)]
 extern "C" fn rados_nobjects_list_get_pg_hash_position(list: Owned<Listing>) -> u32 {
-    answer(|| list.with(|l| Ok(l.io.pg_of(l.here()?.0.hash)))?)
+    answer(|| list.with(|l| Ok(l.io.pg_of(l.current()?.0.hash)))?)
 }
 
 #[unsafe(no_mangle)]
@@ -164,7 +166,7 @@ extern "C" fn rados_nobjects_list_seek_cursor(list: Owned<Listing>, cursor: Owne
 #[unsafe(no_mangle)]
 extern "C" fn rados_nobjects_list_get_cursor(list: Owned<Listing>, to: Out<Owned<Cursor>>) -> c_int {
     answer(|| {
-        to.needed()?.set(Owned::new(list.with(|l| l.here())??));
+        to.needed()?.set(Owned::new(list.with(|l| l.current())??));
         Ok(0)
     })
 }
@@ -245,7 +247,7 @@ extern "C" fn rados_object_list(
         let found = if max == 0 || at >= finish { Vec::new() } else { io.list(&mut at, max as u64)? };
         let mut count = 0;
         for object in found {
-            if !finish.is_end() && io.place(&object)? >= finish.0 {
+            if !finish.is_end() && io.position(&object)? >= finish.0 {
                 break;
             }
             let mut item = none();
@@ -261,7 +263,7 @@ extern "C" fn rados_object_list(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_object_list_free(count: usize, items: crate::border::List<Item>) {
+extern "C" fn rados_object_list_free(count: usize, items: crate::ffi::List<Item>) {
     answer(|| {
         for item in items.items(count)? {
             [item.name, item.nspace, item.key].into_iter().for_each(Given::free);
@@ -288,8 +290,8 @@ extern "C" fn rados_object_list_slice(
             return Err(Errno::EINVAL);
         }
         const ALL: u128 = 1 << 32;
-        let place = |c: &Cursor| if c.is_end() { ALL } else { c.0.hash.reverse_bits().into() };
-        let (from, to) = (place(&start), place(&finish));
+        let position = |c: &Cursor| if c.is_end() { ALL } else { c.0.hash.reverse_bits().into() };
+        let (from, to) = (position(&start), position(&finish));
         let at = |n: usize| from + to.saturating_sub(from) * n as u128 / m as u128;
         let cursor = |at: u128| match u32::try_from(at) {
             Ok(reversed) => io.hash_cursor(reversed.reverse_bits()),

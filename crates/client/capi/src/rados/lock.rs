@@ -1,7 +1,7 @@
 //! Advisory locks.
 
-use crate::border::{Handle, Out, Room, Text, answer, give_all};
 use crate::completion::Completion;
+use crate::ffi::{Handle, Out, OutBuffer, Text, answer, give_all};
 use crate::rados::IoCtx;
 use crate::rados::cluster::client_addr;
 use rados::lock::Lock;
@@ -121,20 +121,21 @@ extern "C" fn rados_list_lockers(
     object: Text,
     name: Text,
     exclusive: Out<c_int>,
-    tag: Room,
+    tag: OutBuffer,
     tag_size: Out<usize>,
-    clients: Room,
+    clients: OutBuffer,
     clients_size: Out<usize>,
-    cookies: Room,
+    cookies: OutBuffer,
     cookies_size: Out<usize>,
-    addrs: Room,
+    addrs: OutBuffer,
     addrs_size: Out<usize>,
 ) -> isize {
     answer(|| {
         let (object, name) = (object.name()?, name.str()?.to_owned());
         let info = io.get()?.run(|pool| async move { pool.lock_info(object, &name).await })?;
-        let rooms = [(tag, tag_size), (clients, clients_size), (cookies, cookies_size), (addrs, addrs_size)];
-        give_lockers(&info, exclusive, rooms)
+        let buffers =
+            [(tag, tag_size), (clients, clients_size), (cookies, cookies_size), (addrs, addrs_size)];
+        give_lockers(&info, exclusive, buffers)
     })
 }
 
@@ -143,7 +144,7 @@ extern "C" fn rados_list_lockers(
 pub fn give_lockers(
     info: &LockInfo,
     exclusive: Out<c_int>,
-    rooms: [(Room, Out<usize>); 4],
+    buffers: [(OutBuffer, Out<usize>); 4],
 ) -> Result<isize, Errno> {
     let (mut all_clients, mut all_cookies, mut all_addrs) = (Vec::new(), Vec::new(), Vec::new());
     for (id, locker) in &info.lockers {
@@ -153,7 +154,7 @@ pub fn give_lockers(
         all_addrs.extend(format!("{}\0", client_addr(&locker.addr)).bytes());
     }
     let tag_text = [&info.tag[..], b"\0"].concat();
-    give_all(rooms, [tag_text, all_clients, all_cookies, all_addrs])?;
+    give_all(buffers, [tag_text, all_clients, all_cookies, all_addrs])?;
     exclusive.set((info.kind == kind::EXCLUSIVE).into());
     Ok(info.lockers.len() as isize)
 }

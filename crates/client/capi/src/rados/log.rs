@@ -1,6 +1,6 @@
 //! The cluster's log, entry by entry.
 
-use crate::border::{Arg, Handle, Text, answer};
+use crate::ffi::{Arg, Handle, Text, answer};
 use crate::rados::Client;
 use rados::Errno;
 use std::ffi::c_int;

@@ -1,14 +1,13 @@
 //! The functions of `librados.h`, and the types behind its pointers: [`Client`] is `rados_t`, [`IoCtx`] is
 //! `rados_ioctx_t`.
 
-mod absent;
 mod aio;
 mod apps;
 mod client;
 mod cluster;
 mod commands;
 mod conf;
-mod flights;
+mod in_flight;
 mod ioctx;
 mod listing;
 mod lock;
@@ -21,12 +20,13 @@ mod read_op;
 mod service;
 mod snaps;
 mod state;
+mod unsupported;
 mod watch;
 mod write_op;
 
-pub(crate) use absent::absent;
 pub(crate) use apps::rados_application_enable;
 pub(crate) use client::Client;
 pub(crate) use cluster::client_addr;
 pub(crate) use ioctx::IoCtx;
 pub(crate) use lock::{entity, give_lockers};
+pub(crate) use unsupported::absent;

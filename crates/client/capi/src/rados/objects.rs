@@ -1,6 +1,6 @@
 //! Objects: bytes, xattrs and calls of classes, for callers that wait.
 
-use crate::border::{Handle, Input, Out, Room, Text, answer};
+use crate::ffi::{Handle, Input, Out, OutBuffer, Text, answer};
 use crate::rados::{IoCtx, pairs::Iter};
 use bytes::Bytes;
 use messages::{OpCode, OsdFlags, OsdOp};
@@ -16,7 +16,7 @@ pub fn payload(from: Input, len: usize) -> Result<Bytes, Errno> {
 }
 
 /// Copies the first output into the caller's room; answers its length.
-pub fn output(answer: &Answer, to: Room, size: usize) -> Result<i64, Errno> {
+pub fn output(answer: &Answer, to: OutBuffer, size: usize) -> Result<i64, Errno> {
     if answer.result < 0 {
         return Err(Errno::new(-answer.result));
     }
@@ -91,8 +91,8 @@ extern "C" fn rados_append(io: Handle<IoCtx>, name: Text, from: Input, len: usiz
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_read(io: Handle<IoCtx>, name: Text, to: Room, len: usize, offset: u64) -> c_int {
-    answer(|| Ok(output(&io.get()?.ask(&name, read(len, offset)?)?, to, len)? as c_int))
+extern "C" fn rados_read(io: Handle<IoCtx>, name: Text, to: OutBuffer, len: usize, offset: u64) -> c_int {
+    answer(|| Ok(output(&io.get()?.execute(&name, read(len, offset)?)?, to, len)? as c_int))
 }
 
 #[unsafe(no_mangle)]
@@ -105,12 +105,12 @@ extern "C" fn rados_checksum(
     len: usize,
     offset: u64,
     chunk: usize,
-    to: Room,
+    to: OutBuffer,
     size: usize,
 ) -> c_int {
     answer(|| {
         let op = checksum(Op::read(), kind, (seed, seed_len), (offset, len), chunk)?;
-        output(&io.get()?.ask(&name, op)?, to, size).map(|_| 0)
+        output(&io.get()?.execute(&name, op)?, to, size).map(|_| 0)
     })
 }
 
@@ -147,7 +147,7 @@ extern "C" fn rados_cmpext(io: Handle<IoCtx>, name: Text, with: Input, len: usiz
 
 #[unsafe(no_mangle)]
 extern "C" fn rados_stat(io: Handle<IoCtx>, name: Text, size: Out<u64>, mtime: Out<i64>) -> c_int {
-    answer(|| stat(&io.get()?.ask(&name, Op::read().stat())?, size, mtime).map(|_| 0))
+    answer(|| stat(&io.get()?.execute(&name, Op::read().stat())?, size, mtime).map(|_| 0))
 }
 
 #[unsafe(no_mangle)]
@@ -158,7 +158,7 @@ extern "C" fn rados_exec(
     method: Text,
     input: Input,
     input_len: usize,
-    to: Room,
+    to: OutBuffer,
     size: usize,
 ) -> c_int {
     answer(|| {
@@ -169,9 +169,15 @@ extern "C" fn rados_exec(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_getxattr(io: Handle<IoCtx>, name: Text, xattr: Text, to: Room, size: usize) -> c_int {
+extern "C" fn rados_getxattr(
+    io: Handle<IoCtx>,
+    name: Text,
+    xattr: Text,
+    to: OutBuffer,
+    size: usize,
+) -> c_int {
     answer(|| {
-        let answer = io.get()?.ask(&name, Op::read().get_xattr(xattr.bytes()?))?;
+        let answer = io.get()?.execute(&name, Op::read().get_xattr(xattr.bytes()?))?;
         Ok(output(&answer, to, size)? as c_int)
     })
 }

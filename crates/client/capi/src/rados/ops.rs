@@ -1,8 +1,8 @@
 //! [`Compound`]: what `rados_write_op_t` and `rados_read_op_t` lead to. Operations on one object, gathered
 //! call by call, and where their outputs go.
 
-use crate::border::{Handle, Input, Out, Owned, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Handle, Input, Out, Owned, Text, answer};
 use crate::rados::IoCtx;
 use crate::rados::ioctx::number;
 use messages::osd_op::OpReply;
@@ -124,7 +124,7 @@ pub fn operate(
             return Ok(0);
         }
         prepare(&mut op);
-        let answer = io.ask(&name, op)?;
+        let answer = io.execute(&name, op)?;
         sinks.fill(&answer);
         number(&answer).map(|n| n as c_int)
     })
@@ -143,8 +143,8 @@ pub fn start(
         let io = io.share()?;
         let (mut op, sinks) = ops.with(|c| c.take(flags))??;
         prepare(&mut op);
-        let ask = io.request(&name, op)?;
-        io.submit(call, ask, |answer| {
+        let request = io.request(&name, op)?;
+        io.submit(call, request, |answer| {
             sinks.fill(answer);
             number(answer)
         })

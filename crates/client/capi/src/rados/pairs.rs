@@ -1,7 +1,7 @@
 //! [`Iter`]: pairs of a key and bytes that a program goes through. Both `rados_xattrs_iter_t` and
 //! `rados_omap_iter_t` lead to one.
 
-use crate::border::{Handle, Input, Out, Text, answer};
+use crate::ffi::{Handle, Input, Out, Text, answer};
 use bytes::Bytes;
 use rados::op::Pairs;
 use std::ffi::{c_int, c_uint};

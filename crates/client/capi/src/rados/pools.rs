@@ -1,6 +1,6 @@
 //! Pools: making and removing them, their names, numbers and statistics.
 
-use crate::border::{Handle, Out, Room, Text, answer};
+use crate::ffi::{Handle, Out, OutBuffer, Text, answer};
 use crate::rados::{Client, IoCtx};
 use rados::{Errno, Rados, monitors};
 use std::ffi::{c_int, c_uint};
@@ -15,17 +15,17 @@ const AUID_DEFAULT: u64 = u64::MAX;
 
 impl Client {
     /// Looks something up in the map, and in the newest one when it is not there.
-    pub fn find<T>(&self, look: impl Fn(&OsdMap) -> Option<T>) -> Result<T, Errno> {
+    pub fn find<T>(&self, lookup: impl Fn(&OsdMap) -> Option<T>) -> Result<T, Errno> {
         let cluster = self.cluster()?;
-        if let Some(found) = look(&cluster.map()) {
+        if let Some(found) = lookup(&cluster.map()) {
             return Ok(found);
         }
         self.newest_map()?;
-        look(&cluster.map()).ok_or(Errno::ENOENT)
+        lookup(&cluster.map()).ok_or(Errno::ENOENT)
     }
     /// Waits for the newest map.
     pub fn newest_map(&self) -> Result<(), Errno> {
-        self.ask_monitors(|local| async move {
+        self.call_monitors(|local| async move {
             local.await_map(None).await;
             Ok(())
         })
@@ -74,7 +74,11 @@ extern "C" fn rados_ioctx_create2(client: Handle<Client>, pool: i64, to: Out<Han
 }
 
 /// Names, each with a zero, and one more zero. Answers the size that they need.
-pub fn fill_names<'a>(names: impl Iterator<Item = &'a str>, to: Room, size: usize) -> Result<c_int, Errno> {
+pub fn fill_names<'a>(
+    names: impl Iterator<Item = &'a str>,
+    to: OutBuffer,
+    size: usize,
+) -> Result<c_int, Errno> {
     let (mut at, mut all) = (0, 0);
     for name in names {
         let len = name.len() + 1;
@@ -92,7 +96,7 @@ pub fn fill_names<'a>(names: impl Iterator<Item = &'a str>, to: Room, size: usiz
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_pool_list(client: Handle<Client>, to: Room, size: usize) -> c_int {
+extern "C" fn rados_pool_list(client: Handle<Client>, to: OutBuffer, size: usize) -> c_int {
     answer(|| {
         let map = client.get()?.cluster()?.map();
         if size > 0 {
@@ -108,7 +112,12 @@ extern "C" fn rados_pool_lookup(client: Handle<Client>, name: Text) -> i64 {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_pool_reverse_lookup(client: Handle<Client>, pool: i64, to: Room, size: usize) -> c_int {
+extern "C" fn rados_pool_reverse_lookup(
+    client: Handle<Client>,
+    pool: i64,
+    to: OutBuffer,
+    size: usize,
+) -> c_int {
     answer(|| {
         let name = client.get()?.pool_name(PoolId(pool))?;
         to.fill_text(size, name.as_bytes())?;
@@ -117,7 +126,7 @@ extern "C" fn rados_pool_reverse_lookup(client: Handle<Client>, pool: i64, to: R
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_get_pool_name(io: Handle<IoCtx>, to: Room, size: c_uint) -> c_int {
+extern "C" fn rados_ioctx_get_pool_name(io: Handle<IoCtx>, to: OutBuffer, size: c_uint) -> c_int {
     answer(|| {
         let name = io.get()?.pool_name()?;
         to.fill_text(size as usize, name.as_bytes())?;
@@ -130,7 +139,7 @@ fn create(client: Handle<Client>, name: Text, crush_rule: Option<u8>) -> Result<
     if name.is_empty() {
         return Err(Errno::EINVAL);
     }
-    client.get()?.ask_monitors(move |local| async move {
+    client.get()?.call_monitors(move |local| async move {
         monitors::create_pool(&local, &name, crush_rule).await.map(|()| 0)
     })
 }
@@ -160,7 +169,8 @@ extern "C" fn rados_pool_delete(client: Handle<Client>, name: Text) -> c_int {
     answer(|| {
         let client = client.get()?;
         let pool = client.pool(&name)?;
-        client.ask_monitors(move |local| async move { monitors::delete_pool(&local, pool).await.map(|()| 0) })
+        client
+            .call_monitors(move |local| async move { monitors::delete_pool(&local, pool).await.map(|()| 0) })
     })
 }
 
@@ -263,7 +273,8 @@ extern "C" fn rados_ioctx_pool_stat(io: Handle<IoCtx>, to: Out<Stat>) -> c_int {
         let io = io.get()?;
         let name = io.pool_name()?;
         let names = vec![name.clone()];
-        let all = io.client.ask_monitors(|local| async move { monitors::pool_stats(&local, names).await })?;
+        let all =
+            io.client.call_monitors(|local| async move { monitors::pool_stats(&local, names).await })?;
         // A pool that is new has none yet.
         let stat = all.pool_stats.get(&name).cloned().unwrap_or_default();
         to.needed()?.set(Stat::new(&stat, all.per_pool));

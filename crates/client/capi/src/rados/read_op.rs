@@ -1,7 +1,7 @@
 //! Compound operations that read.
 
-use crate::border::{Given, Handle, Input, List, Out, Owned, Room, Text, answer, give};
 use crate::completion::Completion;
+use crate::ffi::{Given, Handle, Input, List, Out, OutBuffer, Owned, Text, answer, give};
 use crate::rados::IoCtx;
 use crate::rados::objects::checksum;
 use crate::rados::ops::{self, Compound, add, add_for};
@@ -98,7 +98,7 @@ fn decoded<T>(
 }
 
 /// Copies an output into the program's room. One that is too long is ERANGE.
-fn copied(to: Room, size: usize, len: Out<usize>, value: Out<c_int>) -> impl FnOnce(&OpReply) + Send {
+fn copied(to: OutBuffer, size: usize, len: Out<usize>, value: Out<c_int>) -> impl FnOnce(&OpReply) + Send {
     move |reply| {
         value.set(reply.rval);
         match to.fill(size, &reply.op.data) {
@@ -125,7 +125,7 @@ extern "C" fn rados_read_op_read(
     to: ReadOp,
     offset: u64,
     len: usize,
-    buffer: Room,
+    buffer: OutBuffer,
     bytes_read: Out<usize>,
     value: Out<c_int>,
 ) {
@@ -141,7 +141,7 @@ extern "C" fn rados_read_op_checksum(
     offset: u64,
     len: usize,
     chunk: usize,
-    buffer: Room,
+    buffer: OutBuffer,
     size: usize,
     value: Out<c_int>,
 ) {
@@ -174,7 +174,7 @@ extern "C" fn rados_read_op_exec_user_buf(
     method: Text,
     input: Input,
     input_len: usize,
-    buffer: Room,
+    buffer: OutBuffer,
     size: usize,
     used: Out<usize>,
     value: Out<c_int>,

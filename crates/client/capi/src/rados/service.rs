@@ -2,7 +2,7 @@
 //!
 //! They report to the manager over a session of their own.
 
-use crate::border::{Dict, Handle, Text, answer};
+use crate::ffi::{Dict, Handle, Text, answer};
 use crate::rados::Client;
 use monc::Service;
 use rados::Errno;

@@ -1,7 +1,7 @@
 //! Snapshots: of whole pools, and those that programs manage themselves.
 
-use crate::border::{Handle, List, Out, Room, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Handle, List, Out, OutBuffer, Text, answer};
 use crate::rados::IoCtx;
 use rados::{Errno, Op};
 use std::ffi::c_int;
@@ -79,7 +79,7 @@ extern "C" fn rados_ioctx_snap_lookup(io: Handle<IoCtx>, name: Text, id: Out<u64
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rados_ioctx_snap_get_name(io: Handle<IoCtx>, id: u64, to: Room, size: c_int) -> c_int {
+extern "C" fn rados_ioctx_snap_get_name(io: Handle<IoCtx>, id: u64, to: OutBuffer, size: c_int) -> c_int {
     answer(|| {
         let name = io.get()?.snap(id, |s| s.name.clone())?;
         to.fill_text(usize::try_from(size).unwrap_or(0), name.as_bytes()).map(|()| 0)

@@ -1,7 +1,7 @@
 //! Watches and notifies. Programs are called back on the client's second finisher (`Client::watcher`).
 
-use crate::border::{Arg, Given, Handle, Input, List, Out, Text, answer, give};
 use crate::completion::Completion;
+use crate::ffi::{Arg, Given, Handle, Input, List, Out, Text, answer, give};
 use crate::rados::state::Watch;
 use crate::rados::{Client, IoCtx};
 use bytes::Bytes;
@@ -65,12 +65,12 @@ fn reply(pool: &Pool<Cluster>, object: Bytes, notify: u64, cookie: u64, bytes: B
 /// Begins a watch, and keeps the program told.
 async fn begin(
     client: Arc<Client>,
-    (pool, here): (Pool<Cluster>, Pool<Local>),
+    (pool, local): (Pool<Cluster>, Pool<Local>),
     object: Bytes,
     timeout: u32,
     program: Program,
 ) -> Result<u64, Errno> {
-    let watched = here.watch(object.clone(), Duration::from_secs(timeout.into())).await?;
+    let watched = local.watch(object.clone(), Duration::from_secs(timeout.into())).await?;
     let cookie = watched.id.0;
     client.watches.all().insert(cookie, Watch { object, pool, lost: None });
     tokio::task::spawn_local(async move {
@@ -78,8 +78,8 @@ async fn begin(
             if let (WatchEvent::Lost(e), Some(w)) = (&event, client.watches.all().get_mut(&cookie)) {
                 w.lost = Some(*e);
             }
-            let told = client.clone();
-            client.watcher.run(move || program.tell(&told, cookie, event));
+            let notified = client.clone();
+            client.watcher.run(move || program.tell(&notified, cookie, event));
         }
     });
     Ok(cookie)
@@ -95,7 +95,7 @@ fn watch(
     answer(|| {
         let (io, object, cookie, program) = (io.get()?, object.name()?, cookie.needed()?, program()?);
         let (client, pool) = (io.client.clone(), io.pool());
-        let begun = io.run(move |here| begin(client, (pool, here), object, timeout, program));
+        let begun = io.run(move |local| begin(client, (pool, local), object, timeout, program));
         cookie.set(begun.unwrap_or(0));
         begun.map(|_| 0)
     })
@@ -165,16 +165,16 @@ extern "C" fn rados_aio_watch2(
     answer(|| {
         let (io, object, cookie) = (io.share()?, object.name()?, cookie.needed()?);
         let (program, client, pool) = (Program::new(notify, error, arg)?, io.client.clone(), io.pool());
-        io.spawn(call, move |here| async move {
-            cookie.set(begin(client, (pool, here), object, timeout, program).await?);
+        io.spawn(call, move |local| async move {
+            cookie.set(begin(client, (pool, local), object, timeout, program).await?);
             Ok(0)
         })
     })
 }
 
 /// Ends a watch, on the client's thread.
-async fn end(here: Pool<Local>, watch: Watch, cookie: u64) -> Result<(), Errno> {
-    let pool = watch.pool.over(here.rados);
+async fn end(local: Pool<Local>, watch: Watch, cookie: u64) -> Result<(), Errno> {
+    let pool = watch.pool.over(local.rados);
     pool.unwatch(watch.object, AskId(cookie)).await
 }
 
@@ -183,7 +183,7 @@ extern "C" fn rados_unwatch2(io: Handle<IoCtx>, cookie: u64) -> c_int {
     answer(|| {
         let io = io.get()?;
         let watch = io.client.watches.all().remove(&cookie).ok_or(Errno::EINVAL)?;
-        io.run(move |here| end(here, watch, cookie)).map(|()| 0)
+        io.run(move |local| end(local, watch, cookie)).map(|()| 0)
     })
 }
 
@@ -197,7 +197,7 @@ extern "C" fn rados_aio_unwatch(io: Handle<IoCtx>, cookie: u64, call: Handle<Com
     answer(|| {
         let io = io.share()?;
         let watch = io.client.watches.all().remove(&cookie).ok_or(Errno::EINVAL)?;
-        io.spawn(call, move |here| async move { end(here, watch, cookie).await.map(|()| 0) })
+        io.spawn(call, move |local| async move { end(local, watch, cookie).await.map(|()| 0) })
     })
 }
 
@@ -210,7 +210,7 @@ extern "C" fn rados_watch_check(io: Handle<IoCtx>, cookie: u64) -> c_int {
             return Err(e);
         }
         let age =
-            io.run(move |here| async move { here.rados.watch_age(AskId(cookie)).ok_or(Errno::ENOTCONN) })?;
+            io.run(move |local| async move { local.rados.watch_age(AskId(cookie)).ok_or(Errno::ENOTCONN) })?;
         Ok(c_int::try_from(age.as_millis()).unwrap_or(c_int::MAX).saturating_add(1))
     })
 }

@@ -1,7 +1,7 @@
 //! Compound operations that write.
 
-use crate::border::{Handle, Input, List, Out, Owned, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Handle, Input, List, Out, Owned, Text, answer};
 use crate::rados::IoCtx;
 use crate::rados::objects::{payload, write_same};
 use crate::rados::ops::{self, Compound, add, add_for, result};

@@ -4,8 +4,8 @@
 //! thread would cost more than the request itself. So a callback must not wait for an image; who does gets
 //! EDEADLK.
 
-use crate::border::{Arg, Handle, Out, answer};
 use crate::completion::{Callback, Completion};
+use crate::ffi::{Arg, Handle, Out, answer};
 use crate::rbd::image::Opened;
 use ::rados::Errno;
 use std::collections::VecDeque;
@@ -31,7 +31,7 @@ struct Polled {
 }
 
 impl Events {
-    /// A request is complete. True when [`Events::say`] must follow.
+    /// A request is complete. True when [`Events::signal`] must follow.
     #[must_use]
     pub fn add(&self, c: &Arc<Completion>) -> bool {
         let mut polled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -43,7 +43,7 @@ impl Events {
         polled.unsaid == 1
     }
     /// The file says how many are complete: an event counter their number, a pipe a byte for each.
-    pub fn say(&self) {
+    pub fn signal(&self) {
         let mut polled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (n, wake) = (std::mem::take(&mut polled.unsaid), polled.wake.clone());
         // The program wakes within the write, and wants this lock first of all.

@@ -1,6 +1,6 @@
 //! Copies of images.
 
-use crate::border::{Arg, Handle, Owned, Text, answer};
+use crate::ffi::{Arg, Handle, Owned, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::image::Opened;
 use crate::rbd::options::{CLONE_FORMAT, FLATTEN, Options};

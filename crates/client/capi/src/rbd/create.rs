@@ -1,6 +1,6 @@
 //! A pool's images: making, cloning, removing, renaming and listing them.
 
-use crate::border::{Arg, Given, Handle, Out, Owned, Room, Text, answer};
+use crate::ffi::{Arg, Given, Handle, Out, OutBuffer, Owned, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::image::check_wait;
 use crate::rbd::lists::{self, record};
@@ -174,19 +174,23 @@ extern "C" fn rbd_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int {
 }
 
 /// Texts one behind the other, each with its zero. ERANGE, with the size, when there is not enough room.
-pub fn texts(room: Room, size: Out<usize>, texts: impl IntoIterator<Item = String>) -> Result<usize, Errno> {
+pub fn texts(
+    buffer: OutBuffer,
+    size: Out<usize>,
+    texts: impl IntoIterator<Item = String>,
+) -> Result<usize, Errno> {
     let all: Vec<u8> = texts.into_iter().flat_map(|t| [t.as_bytes(), b"\0"].concat()).collect();
-    let room_for = size.get()?;
+    let capacity = size.get()?;
     size.set(all.len());
-    room.fill(room_for, &all)?;
+    buffer.fill(capacity, &all)?;
     Ok(all.len())
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_list(io: Handle<IoCtx>, room: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_list(io: Handle<IoCtx>, buffer: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let names = in_pool(io.get()?, async |pool| directory::list(&pool).await)?;
-        Ok(texts(room, size, names.into_keys())? as c_int)
+        Ok(texts(buffer, size, names.into_keys())? as c_int)
     })
 }
 record! {

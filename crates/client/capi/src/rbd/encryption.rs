@@ -1,6 +1,6 @@
 //! Encrypted images.
 
-use crate::border::{Handle, Input, List, answer};
+use crate::ffi::{Handle, Input, List, answer};
 use crate::rbd::image::Opened;
 use ::rados::Errno;
 use ::rbd::encryption::{self, Cipher, Layer, Passphrase, Version};

@@ -1,11 +1,11 @@
 //! Groups of images, and their snapshots.
 
-use crate::border::{Arg, Given, Handle, Out, Room, Text, answer};
+use crate::ffi::{Arg, Given, Handle, Out, OutBuffer, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::create::{in_pool, texts};
 use crate::rbd::image::Opened;
-use crate::rbd::kinds::{check_size, free_sized};
 use crate::rbd::lists::{self, Record, record};
+use crate::rbd::snap_info::{check_size, free_sized};
 use crate::rbd::snaps::{Progress, check_flags, progress};
 use ::rados::{Errno, Local, Pool};
 use ::rbd::{directory, group};
@@ -35,10 +35,10 @@ extern "C" fn rbd_group_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int
     })
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_group_list(io: Handle<IoCtx>, room: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_group_list(io: Handle<IoCtx>, buffer: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let groups = in_pool(io.get()?, async |pool| group::list(&pool).await)?;
-        Ok(texts(room, size, groups.into_keys())? as c_int)
+        Ok(texts(buffer, size, groups.into_keys())? as c_int)
     })
 }
 

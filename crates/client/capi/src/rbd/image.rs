@@ -1,7 +1,7 @@
 //! [`Opened`]: what an `rbd_image_t` leads to; opening and closing.
 
-use crate::border::{Handle, Out, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Handle, Out, Text, answer};
 use crate::rados::{Client, IoCtx};
 use crate::rbd::completions::Events;
 use crate::rbd::counts::{Counts, Kind, Timed};

@@ -1,6 +1,6 @@
 //! Facts about an open image.
 
-use crate::border::{Handle, Out, Room, Text, answer};
+use crate::ffi::{Handle, Out, OutBuffer, Text, answer};
 use crate::rbd::image::Opened;
 use crate::rbd::options::read_features;
 use ::rados::Errno;
@@ -74,8 +74,8 @@ fn size_fact<T: Send + 'static>(
 extern "C" fn rbd_stat(image: Handle<Opened>, info: Out<Stat>, _size: usize) -> c_int {
     size_fact(image, info, |h, size| {
         let mut prefix = [0; 24];
-        let room = prefix.len() - 1;
-        for (to, from) in prefix.iter_mut().zip(h.prefix.bytes().take(room)) {
+        let capacity = prefix.len() - 1;
+        for (to, from) in prefix.iter_mut().zip(h.prefix.bytes().take(capacity)) {
             *to = from as c_char;
         }
         Stat {
@@ -155,29 +155,29 @@ extern "C" fn rbd_is_exclusive_lock_owner(image: Handle<Opened>, out: Out<c_int>
 /// A text of the image into a room of a fixed size.
 fn text(
     image: Handle<Opened>,
-    room: Room,
+    buffer: OutBuffer,
     size: usize,
     read: impl FnOnce(&::rbd::LocalImage) -> String + Send + 'static,
 ) -> c_int {
     answer(|| {
         let text = image.get()?.wait(async move |i| Ok(read(&i)))?;
-        room.fill_text(size, text.as_bytes())?;
+        buffer.fill_text(size, text.as_bytes())?;
         Ok(0)
     })
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_get_id(image: Handle<Opened>, room: Room, size: usize) -> c_int {
-    text(image, room, size, |i| i.id().to_owned())
+extern "C" fn rbd_get_id(image: Handle<Opened>, buffer: OutBuffer, size: usize) -> c_int {
+    text(image, buffer, size, |i| i.id().to_owned())
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_get_block_name_prefix(image: Handle<Opened>, room: Room, size: usize) -> c_int {
-    text(image, room, size, |i| i.header().prefix.clone())
+extern "C" fn rbd_get_block_name_prefix(image: Handle<Opened>, buffer: OutBuffer, size: usize) -> c_int {
+    text(image, buffer, size, |i| i.header().prefix.clone())
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_get_name(image: Handle<Opened>, room: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_get_name(image: Handle<Opened>, buffer: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let name = image.get()?.wait(async |i| Ok(i.name()))?;
-        room.give_text(size, name.as_bytes()).map(|()| 0)
+        buffer.give_text(size, name.as_bytes()).map(|()| 0)
     })
 }
 
@@ -185,7 +185,7 @@ extern "C" fn rbd_get_name(image: Handle<Opened>, room: Room, size: Out<usize>) 
 
 /// Names with commas between them, by the alphabet. EINVAL for an unknown feature.
 #[unsafe(no_mangle)]
-extern "C" fn rbd_features_to_string(features: u64, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_features_to_string(features: u64, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         if features & !feature::ALL != 0 {
             return Err(Errno::EINVAL);

@@ -1,7 +1,7 @@
 //! Reading and writing an image.
 
-use crate::border::{Arg, Handle, Input, List, Out, Room, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Arg, Handle, Input, List, Out, OutBuffer, Text, answer};
 use crate::rbd::counts::{Kind, Timed};
 use crate::rbd::image::Opened;
 use ::rados::{Errno, Local};
@@ -19,13 +19,13 @@ const FUA: c_int = 0x80;
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct IoVec {
-    base: Room,
+    base: OutBuffer,
     len: usize,
 }
 
 /// Rooms that are filled one behind the other.
 enum Target {
-    One(Room, usize),
+    One(OutBuffer, usize),
     Many(Vec<IoVec>),
 }
 
@@ -50,10 +50,10 @@ impl Target {
         &self,
         from: usize,
         to: usize,
-        mut f: impl FnMut(Room, usize, usize) -> Result<(), Errno>,
+        mut f: impl FnMut(OutBuffer, usize, usize) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         match self {
-            Target::One(room, _) if from < to => f(room.at(from), 0, to - from),
+            Target::One(buffer, _) if from < to => f(buffer.at(from), 0, to - from),
             Target::One(..) => Ok(()),
             Target::Many(all) => {
                 let mut start = 0;
@@ -69,10 +69,10 @@ impl Target {
         }
     }
     fn zero(&self, from: usize, to: usize) -> Result<(), Errno> {
-        self.each(from, to, |room, _, len| room.zero(len))
+        self.each(from, to, |buffer, _, len| buffer.zero(len))
     }
     fn copy(&self, at: usize, bytes: &[u8]) -> Result<(), Errno> {
-        self.each(at, at + bytes.len(), |room, from, len| room.fill(len, &bytes[from..from + len]))
+        self.each(at, at + bytes.len(), |buffer, from, len| buffer.fill(len, &bytes[from..from + len]))
     }
 }
 
@@ -89,10 +89,10 @@ impl Done {
         let result = result.map_or_else(|e| i64::from(e.negated()), |n| n as i64);
         let Done { local, image, c, timed } = self;
         drop(timed);
-        c.finish_here(result, || {
+        c.finish_inline(result, || {
             if image.events.add(&c) {
                 // One system call for all that complete together.
-                local.after_turn(move || image.events.say());
+                local.after_turn(move || image.events.signal());
             }
         });
     }
@@ -156,7 +156,7 @@ extern "C" fn rbd_aio_read(
     image: Handle<Opened>,
     offset: u64,
     len: usize,
-    buf: Room,
+    buf: OutBuffer,
     c: Handle<Completion>,
 ) -> c_int {
     begin_read(image, offset, Target::One(buf, len), c)
@@ -166,7 +166,7 @@ extern "C" fn rbd_aio_read2(
     image: Handle<Opened>,
     offset: u64,
     len: usize,
-    buf: Room,
+    buf: OutBuffer,
     c: Handle<Completion>,
     _hints: c_int,
 ) -> c_int {
@@ -333,7 +333,7 @@ async fn compare(
 // ---- with waiting -----------------------------------------------------------------------------------------
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_read(image: Handle<Opened>, offset: u64, len: usize, buf: Room) -> isize {
+extern "C" fn rbd_read(image: Handle<Opened>, offset: u64, len: usize, buf: OutBuffer) -> isize {
     answer(|| {
         let image = image.get()?;
         let _timed = image.begin(Kind::Read, len as u64);
@@ -341,7 +341,13 @@ extern "C" fn rbd_read(image: Handle<Opened>, offset: u64, len: usize, buf: Room
     })
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_read2(image: Handle<Opened>, offset: u64, len: usize, buf: Room, _hints: c_int) -> isize {
+extern "C" fn rbd_read2(
+    image: Handle<Opened>,
+    offset: u64,
+    len: usize,
+    buf: OutBuffer,
+    _hints: c_int,
+) -> isize {
     rbd_read(image, offset, len, buf)
 }
 #[unsafe(no_mangle)]
@@ -508,9 +514,9 @@ fn diff(
     })?;
     // On the caller's thread, as in stock.
     for r in ranges {
-        let said = tell(r.offset, r.length as usize, r.exists.into(), arg.raw());
-        if said < 0 {
-            return Ok(said);
+        let result = tell(r.offset, r.length as usize, r.exists.into(), arg.raw());
+        if result < 0 {
+            return Ok(result);
         }
     }
     Ok(0)
@@ -543,9 +549,9 @@ extern "C" fn rbd_read_iterate(image: Handle<Opened>, offset: u64, len: usize, t
                 Err(Errno::EINVAL) if done > 0 => break,
                 bytes => bytes?,
             };
-            let said = take(done, bytes.len(), Input::lent(&bytes), arg.raw());
-            if said < 0 {
-                return Ok(said.into());
+            let result = take(done, bytes.len(), Input::lent(&bytes), arg.raw());
+            if result < 0 {
+                return Ok(result.into());
             }
             done += bytes.len() as u64;
         }

@@ -1,6 +1,6 @@
 //! Lists that programs make room for, of records that own texts.
 
-use crate::border::{Given, Out};
+use crate::ffi::{Given, Out};
 use ::rados::Errno;
 use std::ffi::c_int;
 
@@ -23,7 +23,7 @@ macro_rules! record {
         }
         impl $crate::rbd::lists::Record for $name {
             const EMPTY: $name = $name { $($field: $empty),* };
-            fn texts(&self) -> impl IntoIterator<Item = $crate::border::Given> {
+            fn texts(&self) -> impl IntoIterator<Item = $crate::ffi::Given> {
                 [$(self.$text),*]
             }
         }
@@ -42,11 +42,11 @@ pub fn give<T: Record, N, I>(
 where
     N: Copy + TryInto<usize> + TryFrom<usize>,
 {
-    let room = count.get()?.try_into().map_err(|_| Errno::EINVAL)?;
-    (0..room).for_each(|i| to.at(i).set(T::EMPTY));
+    let capacity = count.get()?.try_into().map_err(|_| Errno::EINVAL)?;
+    (0..capacity).for_each(|i| to.at(i).set(T::EMPTY));
     let list = list()?;
     count.set(list.len().try_into().map_err(|_| Errno::ERANGE)?);
-    if list.len() > room {
+    if list.len() > capacity {
         return Err(Errno::ERANGE);
     }
     list.iter().enumerate().for_each(|(i, item)| to.at(i).set(record(item)));
@@ -61,10 +61,10 @@ pub fn give_ended<T: Record, I>(
     list: impl FnOnce() -> Result<Vec<I>, Errno>,
     record: impl Fn(&I) -> T,
 ) -> Result<c_int, Errno> {
-    let room = count.get()?;
+    let capacity = count.get()?;
     let list = || Ok(Vec::from_iter(list()?.into_iter().map(Some).chain([None])));
     let given = give(to, count, list, |item| item.as_ref().map_or(T::EMPTY, &record))?;
-    count.set(room);
+    count.set(capacity);
     Ok(given as c_int - 1)
 }
 

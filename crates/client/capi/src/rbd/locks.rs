@@ -1,6 +1,6 @@
 //! Locks of an image: the one that clients hand over by themselves, and those that programs take by hand.
 
-use crate::border::{Given, Handle, Out, Room, Text, answer};
+use crate::ffi::{Given, Handle, Out, OutBuffer, Text, answer};
 use crate::rados::{client_addr, entity, give_lockers};
 use crate::rbd::image::Opened;
 use crate::rbd::lists::{self, record};
@@ -128,18 +128,19 @@ extern "C" fn rbd_break_lock(image: Handle<Opened>, client: Text, cookie: Text) 
 extern "C" fn rbd_list_lockers(
     image: Handle<Opened>,
     exclusive: Out<c_int>,
-    tag: Room,
+    tag: OutBuffer,
     tag_size: Out<usize>,
-    clients: Room,
+    clients: OutBuffer,
     clients_size: Out<usize>,
-    cookies: Room,
+    cookies: OutBuffer,
     cookies_size: Out<usize>,
-    addrs: Room,
+    addrs: OutBuffer,
     addrs_size: Out<usize>,
 ) -> isize {
     answer(|| {
         let info = image.get()?.wait(async |i| i.lockers().await)?;
-        let rooms = [(tag, tag_size), (clients, clients_size), (cookies, cookies_size), (addrs, addrs_size)];
-        give_lockers(&info, exclusive, rooms)
+        let buffers =
+            [(tag, tag_size), (clients, clients_size), (cookies, cookies_size), (addrs, addrs_size)];
+        give_lockers(&info, exclusive, buffers)
     })
 }

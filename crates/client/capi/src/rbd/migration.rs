@@ -1,6 +1,6 @@
 //! Live migration of an image.
 
-use crate::border::{Arg, Given, Handle, Out, Owned, Room, Text, answer};
+use crate::ffi::{Arg, Given, Handle, Out, OutBuffer, Owned, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::create::in_pool;
 use crate::rbd::image::Opened;
@@ -101,7 +101,7 @@ extern "C" fn rbd_migration_status_cleanup(of: Out<Status>) {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_get_migration_source_spec(image: Handle<Opened>, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_get_migration_source_spec(image: Handle<Opened>, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let found = image.get()?.wait(async |i| i.refresh().await.map(|()| i.header().migration.clone()))?;
         let spec = found.ok_or(Errno::EINVAL)?;

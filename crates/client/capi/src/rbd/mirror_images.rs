@@ -1,13 +1,13 @@
 //! Mirroring of images: enabling, sides, snapshots, and what daemons say.
 
-use crate::border::{Given, Handle, Out, Room, Text, answer};
 use crate::completion::Completion;
+use crate::ffi::{Given, Handle, Out, OutBuffer, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::create::in_pool;
 use crate::rbd::image::Opened;
-use crate::rbd::kinds::{check_size, free_sized};
 use crate::rbd::lists::{self, Record, record};
 use crate::rbd::mirror_pools::numbered;
+use crate::rbd::snap_info::{check_size, free_sized};
 use crate::rbd::snaps::check_flags;
 use ::rados::{Errno, Local, Pool};
 use ::rbd::mirror::{ImageMode, ImageState, Info, MirrorSnap, SiteStatus, pool};
@@ -256,7 +256,11 @@ extern "C" fn rbd_mirror_image_resync(image: Handle<Opened>) -> c_int {
     call(image, None, NOTHING, async |i| Ok(i.mirror_resync().await?))
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_mirror_image_get_instance_id(image: Handle<Opened>, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_mirror_image_get_instance_id(
+    image: Handle<Opened>,
+    to: OutBuffer,
+    size: Out<usize>,
+) -> c_int {
     answer(|| {
         let id = image.get()?.wait(async |i| {
             pool::instance(i.pool(), &i.mirror().await?.ok_or(Errno::EINVAL)?.global_id).await
@@ -431,11 +435,11 @@ extern "C" fn rbd_mirror_image_status_summary(
     io: Handle<IoCtx>,
     states: Out<c_uint>,
     counts: Out<c_int>,
-    room: Out<usize>,
+    capacity: Out<usize>,
 ) -> c_int {
     answer(|| {
         let all = in_pool(io.get()?, async |pool| pool::summary(&pool).await)?;
-        if room.replace(all.len())? < all.len() {
+        if capacity.replace(all.len())? < all.len() {
             return Err(Errno::ERANGE);
         }
         for (i, (state, count)) in all.into_iter().enumerate() {

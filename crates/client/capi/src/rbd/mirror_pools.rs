@@ -1,6 +1,6 @@
 //! Mirroring: a site's name, and a pool's mode and peers.
 
-use crate::border::{Given, Handle, Out, Room, Text, answer, give_all};
+use crate::ffi::{Given, Handle, Out, OutBuffer, Text, answer, give_all};
 use crate::rados::{Client, IoCtx};
 use crate::rbd::create::in_pool;
 use crate::rbd::lists::{self, record};
@@ -15,7 +15,7 @@ pub fn numbered<T>(number: c_uint, of: fn(u8) -> Option<T>) -> Result<T, Errno> 
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_mirror_site_name_get(client: Handle<Client>, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_mirror_site_name_get(client: Handle<Client>, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let name = client.get()?.run(async |local| site::name(&local).await)??;
         to.give_text(size, name.as_bytes()).map(|()| 0)
@@ -44,7 +44,7 @@ extern "C" fn rbd_mirror_mode_set(io: Handle<IoCtx>, mode: c_uint) -> c_int {
     })
 }
 #[unsafe(no_mangle)]
-extern "C" fn rbd_mirror_uuid_get(io: Handle<IoCtx>, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_mirror_uuid_get(io: Handle<IoCtx>, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let uuid = in_pool(io.get()?, async |pool| pool::uuid(&pool).await)?;
         to.give_text(size, uuid.as_bytes()).map(|()| 0)
@@ -52,7 +52,7 @@ extern "C" fn rbd_mirror_uuid_get(io: Handle<IoCtx>, to: Room, size: Out<usize>)
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_mirror_peer_bootstrap_create(io: Handle<IoCtx>, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_mirror_peer_bootstrap_create(io: Handle<IoCtx>, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let token = in_pool(io.get()?, async |pool| Ok(site::Token::create(&pool).await?.text()))?;
         to.give_text(size, token.as_bytes()).map(|()| 0)
@@ -69,7 +69,7 @@ extern "C" fn rbd_mirror_peer_bootstrap_import(io: Handle<IoCtx>, direction: c_u
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_site_add(
     io: Handle<IoCtx>,
-    to: Room,
+    to: OutBuffer,
     size: usize,
     direction: c_uint,
     site: Text,
@@ -89,7 +89,7 @@ extern "C" fn rbd_mirror_peer_site_add(
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_add(
     io: Handle<IoCtx>,
-    to: Room,
+    to: OutBuffer,
     size: usize,
     site: Text,
     client: Text,
@@ -127,9 +127,9 @@ extern "C" fn rbd_mirror_peer_site_remove(io: Handle<IoCtx>, uuid: Text) -> c_in
 extern "C" fn rbd_mirror_peer_site_get_attributes(
     io: Handle<IoCtx>,
     uuid: Text,
-    keys: Room,
+    keys: OutBuffer,
     keys_size: Out<usize>,
-    values: Room,
+    values: OutBuffer,
     values_size: Out<usize>,
     count: Out<usize>,
 ) -> c_int {
@@ -225,6 +225,6 @@ older! {
     rbd_mirror_peer_set_cluster = rbd_mirror_peer_site_set_name(name: Text);
     rbd_mirror_peer_set_attributes = rbd_mirror_peer_site_set_attributes(keys: Text, values: Text, count: usize);
     rbd_mirror_peer_get_attributes = rbd_mirror_peer_site_get_attributes(
-        keys: Room, keys_size: Out<usize>, values: Room, values_size: Out<usize>, count: Out<usize>
+        keys: OutBuffer, keys_size: Out<usize>, values: OutBuffer, values_size: Out<usize>, count: Out<usize>
     );
 }

@@ -1,17 +1,15 @@
 //! The functions of `librbd.h`: an open image, its requests, and the images of a pool.
 
-mod absent;
 mod completions;
 mod copy;
 mod counts;
 mod create;
 mod encryption;
-mod family;
 mod groups;
 mod image;
 mod info;
 mod io;
-mod kinds;
+mod lineage;
 mod lists;
 mod locks;
 mod migration;
@@ -20,7 +18,9 @@ mod mirror_pools;
 mod options;
 mod pools;
 mod settings;
+mod snap_info;
 mod snaps;
 mod trash;
+mod unsupported;
 mod update_watchers;
 mod updates;

@@ -1,6 +1,6 @@
 //! [`Options`]: what an `rbd_image_options_t` leads to. How a new image shall be made.
 
-use crate::border::{Out, Owned, Room, Text, answer};
+use crate::ffi::{Out, OutBuffer, Owned, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::create::in_pool;
 use ::rados::{Errno, Rados};
@@ -167,7 +167,7 @@ extern "C" fn rbd_image_options_set_uint64(options: Owned<Options>, option: c_in
 extern "C" fn rbd_image_options_get_string(
     options: Owned<Options>,
     option: c_int,
-    to: Room,
+    to: OutBuffer,
     size: usize,
 ) -> c_int {
     answer(|| {

@@ -1,7 +1,7 @@
 //! Pairs that programs keep with images and pools, options that these have for themselves, and who has an
 //! image open.
 
-use crate::border::{Given, Handle, Out, Room, Text, answer, give_all};
+use crate::ffi::{Given, Handle, Out, OutBuffer, Text, answer, give_all};
 use crate::rados::{IoCtx, client_addr};
 use crate::rbd::create::in_pool;
 use crate::rbd::image::Opened;
@@ -18,7 +18,11 @@ use types::options::Opt;
 type Pairs = BTreeMap<String, Bytes>;
 
 /// Keys and values, one behind the other in two rooms. ERANGE, with the sizes that they need.
-fn give_pairs(pairs: &Pairs, keys: (Room, Out<usize>), values: (Room, Out<usize>)) -> Result<c_int, Errno> {
+fn give_pairs(
+    pairs: &Pairs,
+    keys: (OutBuffer, Out<usize>),
+    values: (OutBuffer, Out<usize>),
+) -> Result<c_int, Errno> {
     let ended = |text: &[u8]| [text, b"\0"].concat();
     let all_keys = pairs.keys().flat_map(|k| ended(k.as_bytes())).collect();
     let all_values = pairs.values().flat_map(|v| ended(v)).collect();
@@ -32,7 +36,7 @@ fn limit(max: u64) -> u64 {
 // ---- of an image ------------------------------------------------------------------------------------------
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_metadata_get(image: Handle<Opened>, key: Text, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_metadata_get(image: Handle<Opened>, key: Text, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let key = key.str()?.to_owned();
         let value = image.get()?.wait(async move |i| i.metadata_get(&key).await)?;
@@ -59,9 +63,9 @@ extern "C" fn rbd_metadata_list(
     image: Handle<Opened>,
     after: Text,
     max: u64,
-    keys: Room,
+    keys: OutBuffer,
     keys_size: Out<usize>,
-    values: Room,
+    values: OutBuffer,
     values_size: Out<usize>,
 ) -> c_int {
     answer(|| {
@@ -84,7 +88,7 @@ fn tell_clients(io: &IoCtx) -> Result<c_int, Errno> {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn rbd_pool_metadata_get(io: Handle<IoCtx>, key: Text, to: Room, size: Out<usize>) -> c_int {
+extern "C" fn rbd_pool_metadata_get(io: Handle<IoCtx>, key: Text, to: OutBuffer, size: Out<usize>) -> c_int {
     answer(|| {
         let key = key.str()?.to_owned();
         let value = in_pool(io.get()?, async move |pool| metadata::get(&pool, names::INFO, &key).await)?;
@@ -115,9 +119,9 @@ extern "C" fn rbd_pool_metadata_list(
     io: Handle<IoCtx>,
     after: Text,
     max: u64,
-    keys: Room,
+    keys: OutBuffer,
     keys_size: Out<usize>,
-    values: Room,
+    values: OutBuffer,
     values_size: Out<usize>,
 ) -> c_int {
     answer(|| {

@@ -1,6 +1,6 @@
 //! Snapshots, sizes and features of an open image.
 
-use crate::border::{Arg, Given, Handle, Out, Text, answer};
+use crate::ffi::{Arg, Given, Handle, Out, Text, answer};
 use crate::rbd::image::Opened;
 use crate::rbd::lists::{self, record};
 use ::rados::Errno;

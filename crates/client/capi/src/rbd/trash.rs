@@ -1,6 +1,6 @@
 //! The trash of a pool: images that wait for their deletion.
 
-use crate::border::{Arg, Given, Handle, Out, Text, answer};
+use crate::ffi::{Arg, Given, Handle, Out, Text, answer};
 use crate::rados::IoCtx;
 use crate::rbd::create::in_pool;
 use crate::rbd::lists::{self, Record, record};

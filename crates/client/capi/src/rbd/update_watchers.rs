@@ -1,6 +1,6 @@
 //! [`UpdateWatchers`]: a program's callbacks for changes of an image's header.
 
-use crate::border::Arg;
+use crate::ffi::Arg;
 use crate::finisher::Finisher;
 use ::rados::Errno;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Callbacks for changes of an image's header.
 
-use crate::border::{Arg, Handle, Out, answer};
+use crate::ffi::{Arg, Handle, Out, answer};
 use crate::rbd::image::{Opened, check_wait};
 use crate::rbd::update_watchers::UpdateCallback;
 use ::rados::Errno;

@@ -79,7 +79,7 @@ impl<R: Host> Image<R> {
                 Ok(()) => self.pull_all(progress).await,
                 // (EBUSY tells a lock by hand, whose holder takes no requests.)
                 Err(Errno::EROFS) if self.owner().await != Err(Errno::EBUSY) => {
-                    self.ask_to_pull(progress).await
+                    self.request_migrate(progress).await
                 }
                 Err(e) => Err(e),
             };
@@ -111,12 +111,12 @@ impl<R: Host> Image<R> {
     }
 
     /// Asks the lock's owner to do that, and waits for its result.
-    async fn ask_to_pull(&self, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
+    async fn request_migrate(&self, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
         let (owner, restart) = (&self.0.owner, Errno::new(ERESTART));
         let id = RequestId { client: self.client_id(), request: self.rados().random() };
         let releases = owner.releases.get();
-        let mut seen = Request { id, progress: (0, 0), result: None };
-        owner.request.set(Some(seen));
+        let mut last = Request { id, progress: (0, 0), result: None };
+        owner.request.set(Some(last));
         loop {
             // An owner takes a request once, however often it comes.
             let request = News::Work(Some(id), Work::Migrate).write();
@@ -127,15 +127,15 @@ impl<R: Host> Image<R> {
                 None => Some(Err(restart)),
             };
             while result.is_none() {
-                let look = || match owner.request.get().filter(|request| *request != seen) {
+                let poll = || match owner.request.get().filter(|request| *request != last) {
                     None if owner.releases.get() != releases => Some(None),
-                    news => news.map(Some),
+                    update => update.map(Some),
                 };
-                match within(self.rados().sleep(REQUEST_TIMEOUT), self.0.news.until(look)).await {
+                match within(self.rados().sleep(REQUEST_TIMEOUT), self.0.changed.until(poll)).await {
                     Some(Some(request)) => {
-                        seen = request;
-                        progress(seen.progress.0, seen.progress.1);
-                        result = seen.result.map(|r| if r < 0 { Err(Errno::new(-r)) } else { Ok(()) });
+                        last = request;
+                        progress(last.progress.0, last.progress.1);
+                        result = last.result.map(|r| if r < 0 { Err(Errno::new(-r)) } else { Ok(()) });
                     }
                     Some(None) => result = Some(Err(restart)),
                     None => break,

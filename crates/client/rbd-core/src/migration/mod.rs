@@ -18,7 +18,7 @@ mod pull;
 mod read;
 pub(crate) mod spec;
 
-pub use crate::refusal::Error;
+pub use crate::error::Error;
 pub use end::{abort, commit};
 pub use execute::execute;
 pub use pair::{Location, Status, status};

@@ -1,11 +1,11 @@
 //! [`Pair`]: the two images of a migration, found by the name of either, in any state that a crash leaves.
 
 use crate::directory::{self, TRASHED_BY_MIGRATION, ignore};
+pub(super) use crate::error::{Error, refuse};
 use crate::header::Rbd;
 use crate::migration::spec::{Role, Spec, State};
 use crate::names;
 use crate::notify::{News, tell_all};
-pub(super) use crate::refusal::{Error, refuse};
 use crate::state::Image;
 use bytes::Bytes;
 use rados_core::op::{self, Cmp};

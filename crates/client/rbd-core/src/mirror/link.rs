@@ -10,8 +10,8 @@ use super::settings::Settings;
 use super::transfer::Transfer;
 use super::trash::{self, RESYNC_RETENTION};
 use crate::directory::{self, Create, TRASHED_BY_MIRRORING, ignore};
+use crate::error::{Error, refuse};
 use crate::header::{Header, Rbd};
-use crate::refusal::{Error, refuse};
 use crate::state::{Access, Image, Open};
 use crate::{names, overrides};
 use rados_core::{Host, Op, Pool};
@@ -81,10 +81,10 @@ impl<R: Host> Link<R> {
     pub async fn open(local: Pool<R>, remote: Pool<R>, site: &str) -> Result<Link<R>, Error> {
         let (local_uuid, remote_uuid) = match (pool::uuid(&local).await?, pool::uuid(&remote).await) {
             (_, Err(Errno::ENOENT)) => return refuse(Errno::ENOENT, "the peer's pool is not mirrored"),
-            (here, Ok(there)) if here == there => {
+            (ours, Ok(theirs)) if ours == theirs => {
                 return refuse(Errno::EINVAL, "the peer is this pool itself");
             }
-            (here, there) => (here, there?),
+            (ours, theirs) => (ours, theirs?),
         };
         let peer = pool::ping(&remote, site, &local_uuid).await?;
         Ok(Link { local, remote, local_uuid, remote_uuid, peer })
@@ -104,14 +104,14 @@ impl<R: Host> Link<R> {
 
     /// Stores a report at both sites.
     pub async fn publish(&self, global: &str, report: &Report) -> Result<(), Errno> {
-        let said = |mirror_uuid: &str| SiteStatus {
+        let status = |mirror_uuid: &str| SiteStatus {
             mirror_uuid: mirror_uuid.to_owned(),
             state: report.state as u8,
             description: report.description.clone(),
             ..SiteStatus::default()
         };
-        pool::set_status(&self.local, global, said("")).await?;
-        pool::set_status(&self.remote, global, said(&self.local_uuid)).await
+        pool::set_status(&self.local, global, status("")).await?;
+        pool::set_status(&self.remote, global, status(&self.local_uuid)).await
     }
 
     /// The pool at this site that has the name of one at the peer.
@@ -125,13 +125,13 @@ impl<R: Host> Link<R> {
     /// The copy of a clone's parent, open at the clone's snapshot.
     async fn open_parent(&self, parent: &Parent) -> Result<Image<R>, Error> {
         let missing = Error { errno: Errno::ENOENT, reason: Some(NO_PARENT) };
-        let there = Pool { id: PoolId(parent.pool), ..self.remote.in_namespace(parent.namespace.clone()) };
-        let id = self.counterpart(there.id).ok_or(missing)?;
-        let here = Pool { id, ..self.local.in_namespace(parent.namespace.clone()) };
-        let global = pool::image(&there, &parent.image_id).await?.ok_or(missing)?.global_id;
-        let (id, _) = pool::find(&here, &global).await?.ok_or(missing)?;
+        let remote = Pool { id: PoolId(parent.pool), ..self.remote.in_namespace(parent.namespace.clone()) };
+        let id = self.counterpart(remote.id).ok_or(missing)?;
+        let local = Pool { id, ..self.local.in_namespace(parent.namespace.clone()) };
+        let global = pool::image(&remote, &parent.image_id).await?.ok_or(missing)?.global_id;
+        let (id, _) = pool::find(&local, &global).await?.ok_or(missing)?;
         let (header, original) =
-            (Header::load(&here, &id, true).await?, Header::load(&there, &parent.image_id, true).await?);
+            (Header::load(&local, &id, true).await?, Header::load(&remote, &parent.image_id, true).await?);
         let snaps = header.mirror_snaps();
         let base = history::base(&snaps).ok_or(missing)?;
         // A name alone could be that of an older snapshot, which the parent's next transfer removes.
@@ -140,7 +140,7 @@ impl<R: Host> Link<R> {
             false => base.fields.snap_seqs.get(&parent.snap.0).copied().map(SnapId),
         };
         let how = Open { snap_id: Some(snap.ok_or(missing)?), read_only: true, ..Open::default() };
-        Ok(Image::open_id(&here, &id, &how).await?)
+        Ok(Image::open_id(&local, &id, &how).await?)
     }
 
     /// Makes an empty copy. It is listed first, so that the next call finds what a crash leaves.

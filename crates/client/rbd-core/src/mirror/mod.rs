@@ -16,7 +16,7 @@ pub mod site;
 mod transfer;
 mod trash;
 
-pub use crate::refusal::Error;
+pub use crate::error::Error;
 pub use history::MirrorSnap;
 pub use image::Info;
 pub use link::{Link, Report};

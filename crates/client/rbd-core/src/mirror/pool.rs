@@ -2,10 +2,10 @@
 //!
 //! Each namespace has its own mode and images. Peers and the uuid that they know are the default one's.
 
+use crate::error::{Error, refuse};
 use crate::header::input;
 use crate::names::MIRRORING;
 use crate::notify::NOTIFY;
-use crate::refusal::{Error, refuse};
 use denc::{Decode, Encoder};
 use rados_core::{Pool, Rados};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,8 +38,8 @@ async fn set<R: Rados>(pool: &Pool<R>, method: &str, args: impl FnOnce(&mut Enco
 }
 
 /// Tells the daemons. One that misses it has lost its watch, and reads all again.
-async fn announce<R: Rados>(pool: &Pool<R>, news: impl FnOnce(&mut Encoder)) {
-    let _ = pool.notify(MIRRORING, input(|e| e.versioned(1, 1, news)), NOTIFY).await;
+async fn announce<R: Rados>(pool: &Pool<R>, payload: impl FnOnce(&mut Encoder)) {
+    let _ = pool.notify(MIRRORING, input(|e| e.versioned(1, 1, payload)), NOTIFY).await;
 }
 
 /// Which of its images are mirrored.
@@ -229,11 +229,11 @@ pub async fn status<R: Rados>(pool: &Pool<R>, global: &str) -> Result<Status, Er
 pub(super) async fn set_status<R: Rados>(
     pool: &Pool<R>,
     global: &str,
-    said: SiteStatus,
+    status: SiteStatus,
 ) -> Result<(), Errno> {
     set(pool, "mirror_image_status_set", |e| {
         e.put(global);
-        e.put(&said);
+        e.put(&status);
     })
     .await
 }

@@ -1,7 +1,7 @@
 //! What the monitors keep of mirroring, under stock's keys: the site's name, and the logins at peers.
 
 use super::pool::{self, PeerChange};
-use crate::refusal::{Error, refuse};
+use crate::error::{Error, refuse};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -103,7 +103,7 @@ impl Token {
             return refuse(Errno::EINVAL, "mirroring is not enabled on the pool");
         }
         let rados = &pool.rados;
-        let ask = async |what: Value| {
+        let run = async |what: Value| {
             let answer = command(rados, what, Bytes::new()).await?;
             serde_json::from_slice::<Value>(&answer).map_err(|_| Errno::EIO)
         };
@@ -112,12 +112,12 @@ impl Token {
         let (entity, caps) =
             (format!("client.{client_id}"), ["mon", "profile rbd-mirror-peer", "osd", "profile rbd"]);
         let user =
-            ask(json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps, "format": "json"}));
+            run(json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps, "format": "json"}));
         let key = user.await?[0]["key"].as_str().ok_or(Errno::EIO)?.to_owned();
         if known.is_none() {
             set(rados, PEER_USER, client_id.clone()).await?;
         }
-        let map = ask(json!({"prefix": "mon dump", "format": "json"})).await?;
+        let map = run(json!({"prefix": "mon dump", "format": "json"})).await?;
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let addresses = |monitor: Value| {
@@ -155,12 +155,12 @@ impl Token {
         remote: &Pool<R>,
         direction: Direction,
     ) -> Result<(), Error> {
-        let (here, there) = (name(&local.rados).await?, name(&remote.rados).await?);
+        let (local_name, remote_name) = (name(&local.rados).await?, name(&remote.rados).await?);
         if direction == Direction::Tx {
             return refuse(Errno::EINVAL, "the direction must be rx-only or rx-tx");
         } else if self.fsid == local.rados.map().fsid.to_string() {
             return refuse(Errno::EINVAL, "this token is of the same cluster: import it at the other site");
-        } else if here == there {
+        } else if local_name == remote_name {
             return refuse(Errno::EINVAL, "both sites have the same name");
         } else if pool::mode(remote).await? == PoolMode::Disabled {
             return refuse(Errno::ENOSYS, "mirroring is not enabled on the other site's pool");
@@ -169,9 +169,9 @@ impl Token {
             pool::set_mode(local, PoolMode::Image).await?;
         }
         if direction == Direction::RxTx {
-            Token::create(local).await?.enter(remote, &here, direction).await?;
+            Token::create(local).await?.enter(remote, &local_name, direction).await?;
         }
-        self.enter(local, &there, direction).await
+        self.enter(local, &remote_name, direction).await
     }
 }
 

@@ -88,17 +88,17 @@ impl<R: Host> Transfer<'_, R> {
         let (snaps, Some(from)) = (header.mirror_snaps(), self.from) else { return BTreeMap::new() };
         let Some(base) = history::base(&snaps) else { return BTreeMap::new() };
         let mut known = match base.is_original() {
-            true => from.fields.snap_seqs.iter().map(|(here, there)| (*there, *here)).collect(),
+            true => from.fields.snap_seqs.iter().map(|(local, remote)| (*remote, *local)).collect(),
             false => base.fields.snap_seqs.clone(),
         };
-        known.retain(|there, here| {
-            settings.snaps.contains_key(there) && header.snaps.contains_key(&SnapId(*here))
+        known.retain(|remote, local| {
+            settings.snaps.contains_key(remote) && header.snaps.contains_key(&SnapId(*local))
         });
         // Stock's daemon lists only some of them.
-        for (there, snap) in settings.snaps.range(..from.id.0) {
+        for (remote, snap) in settings.snaps.range(..from.id.0) {
             let same_name = header.user_snap(&snap.name).ok().map(|snap| snap.info.id);
-            if let Some(here) = same_name.filter(|id| *id < base.id && !known.values().any(|k| *k == id.0)) {
-                known.entry(*there).or_insert(here.0);
+            if let Some(local) = same_name.filter(|id| *id < base.id && !known.values().any(|k| *k == id.0)) {
+                known.entry(*remote).or_insert(local.0);
             }
         }
         known
@@ -188,16 +188,16 @@ impl<R: Host> Transfer<'_, R> {
         self.forget().await?;
         self.copy.undo_transfer().await?;
         self.copy.remove_mirror_snaps(|snap| snap.id > base.id).await?;
-        fresh.snaps.retain(|_, here| *here < base.id.0);
+        fresh.snaps.retain(|_, local| *local < base.id.0);
         Ok(Some(fresh))
     }
 
     /// Gives the copy's user snapshots the names and protection of the remote ones.
     async fn align_snaps(&self, settings: &Settings, known: &BTreeMap<u64, u64>) -> Result<(), Errno> {
         let copy = self.copy;
-        let wanted =
-            || known.iter().filter_map(|(there, here)| Some((SnapId(*here), settings.snaps.get(there)?)));
-        for (id, snap) in wanted() {
+        let desired =
+            || known.iter().filter_map(|(remote, local)| Some((SnapId(*local), settings.snaps.get(remote)?)));
+        for (id, snap) in desired() {
             // Two may have swapped their names.
             if let Ok(holder) = copy.header().user_snap(&snap.name).map(|holder| holder.info.id)
                 && holder != id
@@ -296,8 +296,8 @@ impl<R: Host> Transfer<'_, R> {
         let (is_blank, mut saved) = (from == SnapId(0) && own_overlap == 0, copy.rados().now());
         while progress.objects < all {
             let (window, mut changed) = (progress.objects..all.min(progress.objects + WINDOW), Vec::new());
-            let look = async |object| Ok((object, self.changes(source, from, object, &maps).await?));
-            in_order(AT_ONCE, window.clone(), &look, |(object, ranges): (u64, Ranges)| {
+            let changes_of = async |object| Ok((object, self.changes(source, from, object, &maps).await?));
+            in_order(AT_ONCE, window.clone(), &changes_of, |(object, ranges): (u64, Ranges)| {
                 changed.extend((!ranges.is_empty()).then_some((object, ranges)));
                 Ok(())
             })
@@ -322,19 +322,19 @@ impl<R: Host> Transfer<'_, R> {
         Ok(())
     }
 
-    async fn apply_settings(&self, wanted: &Settings) -> Result<(), Errno> {
+    async fn apply_settings(&self, desired: &Settings) -> Result<(), Errno> {
         let (copy, present) = (self.copy, self.copy.present_settings().await?);
         for (key, value) in
-            wanted.metadata.iter().filter(|(key, value)| present.metadata.get(*key) != Some(value))
+            desired.metadata.iter().filter(|(key, value)| present.metadata.get(*key) != Some(value))
         {
             copy.metadata_set(key, value).await?;
         }
-        for key in present.metadata.keys().filter(|key| !wanted.metadata.contains_key(*key)) {
+        for key in present.metadata.keys().filter(|key| !desired.metadata.contains_key(*key)) {
             copy.metadata_remove(key).await?;
         }
         let switchable = feature::EXCLUSIVE_LOCK | feature::OBJECT_MAP;
-        let on = wanted.features & !present.features & switchable;
-        let off = present.features & !wanted.features & (switchable | feature::DEEP_FLATTEN);
+        let on = desired.features & !present.features & switchable;
+        let off = present.features & !desired.features & (switchable | feature::DEEP_FLATTEN);
         for (bits, is_on) in
             [(off, false), (on & feature::EXCLUSIVE_LOCK, true), (on & feature::OBJECT_MAP, true)]
         {
@@ -342,9 +342,9 @@ impl<R: Host> Transfer<'_, R> {
                 copy.update_features(bits, is_on).await?;
             }
         }
-        if present.name != wanted.name && !wanted.name.is_empty() {
+        if present.name != desired.name && !desired.name.is_empty() {
             // The image that has the name may be the next to change it.
-            ignore(Errno::EEXIST, directory::rename(copy.pool(), &present.name, &wanted.name).await)?;
+            ignore(Errno::EEXIST, directory::rename(copy.pool(), &present.name, &desired.name).await)?;
         }
         Ok(())
     }
@@ -381,7 +381,7 @@ impl<R: Host> Transfer<'_, R> {
             self.copy.set_snap_limit(None).await?;
         }
         let Some(mut progress) = self.begin(&settings).await? else { return Ok(false) };
-        self.copy.remove_user_snaps(|id| !progress.snaps.values().any(|here| *here == id.0)).await?;
+        self.copy.remove_user_snaps(|id| !progress.snaps.values().any(|local| *local == id.0)).await?;
         self.align_snaps(&settings, &progress.snaps).await?;
         loop {
             let remote = Header::load(self.remote, self.remote_id, true).await?;

@@ -6,8 +6,8 @@
 use super::image::with;
 use super::{history, pool, resync};
 use crate::directory::{self, TRASHED_BY_MIRRORING, ignore};
+use crate::error::Error;
 use crate::header::Header;
-use crate::refusal::Error;
 use crate::state::{Access, Image};
 use crate::{metadata, names, overrides};
 use rados_core::{Host, Pool};

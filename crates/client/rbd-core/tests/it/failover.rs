@@ -3,13 +3,13 @@
 //! The model knows only what the operators did. A site keeps each write that it has acknowledged, unless a
 //! resync was requested there after its last promotion. The writes are then in its trash.
 
+use crate::fake_cluster::FakeCluster;
 use crate::mirror::Sites;
-use crate::sea::Sea;
-use dice::Dice;
 use rados_core::{Op, Pool};
 use rbd_core::header::input;
 use rbd_core::mirror::{ImageMode, Link, Replay, Report};
 use rbd_core::{Create, Image, Open, directory, metadata, names};
+use rng::Rng;
 use std::collections::BTreeSet;
 use types::Errno;
 use types::rbd::feature;
@@ -120,7 +120,7 @@ impl Sites {
     }
 
     /// `B` has been primary, and is demoted again. The daemon of `A` has seen nothing of that.
-    fn there_and_back(change: impl AsyncFnOnce(&Image<Sea>)) -> Sites {
+    fn there_and_back(change: impl AsyncFnOnce(&Image<FakeCluster>)) -> Sites {
         let mut sites = Sites::mirrored(1);
         sites.write(A, 1);
         sites.image(A, "i", async |image| image.snap_create("s").await.unwrap());
@@ -150,7 +150,7 @@ struct Site {
 
 struct Game {
     sites: Sites,
-    dice: Dice,
+    rng: Rng,
     model: [Site; 2],
     /// All promotions ask the peer, so the sites can never disagree.
     is_orderly: bool,
@@ -159,8 +159,8 @@ struct Game {
 
 impl Game {
     fn step(&mut self) {
-        let at = self.dice.index(2);
-        let roll = self.dice.below(10);
+        let at = self.rng.index(2);
+        let roll = self.rng.below(10);
         if self.model[at].is_primary {
             self.step_of_primary(at, roll);
         } else if self.sites.id(at).is_none() {
@@ -194,7 +194,7 @@ impl Game {
             _ => {
                 let how = match self.is_orderly {
                     true => Promotion::AskingPeer,
-                    false => *self.dice.pick(&[Promotion::Local, Promotion::Forced]),
+                    false => *self.rng.pick(&[Promotion::Local, Promotion::Forced]),
                 };
                 if self.sites.try_promote(at, how).is_ok() {
                     self.model[at].is_primary = true;
@@ -205,7 +205,7 @@ impl Game {
     }
 
     fn run_daemon(&mut self, at: usize) {
-        let lifetime = if self.dice.one_in(3) { self.dice.below(50) as u32 } else { FOREVER };
+        let lifetime = if self.rng.one_in(3) { self.rng.below(50) as u32 } else { FOREVER };
         let reports = self.sites.replay(at, lifetime).unwrap_or_default();
         assert!(!(self.is_orderly && has_split_brain(&reports)), "a split brain without a cause");
     }
@@ -257,7 +257,7 @@ impl Game {
 fn play(seed: u64) {
     let mut game = Game {
         sites: Sites::mirrored(seed),
-        dice: Dice::stream(seed, 2),
+        rng: Rng::stream(seed, 2),
         model: Default::default(),
         is_orderly: seed.is_multiple_of(3),
         next_block: 0,
@@ -424,7 +424,7 @@ fn a_clone_that_blocks_a_transfer_is_named_as_the_cause() {
 
 #[test]
 fn the_marker_of_a_transfer_has_the_settings_that_librbd_removes_with_it() {
-    let has_marker = async |pool: Pool<Sea>| {
+    let has_marker = async |pool: Pool<FakeCluster>| {
         let image = Image::open(&pool, "i", &Open { read_only: true, ..Open::default() }).await.unwrap();
         let snaps = image.header().mirror_snaps();
         let has_data = image.read(0, 1).await.unwrap() == "x";

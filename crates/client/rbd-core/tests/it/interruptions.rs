@@ -1,7 +1,7 @@
 //! The client of each command that deletes or overwrites an image's data dies after each of its requests.
 //! What the command was not to touch is whole then, and the command can be repeated.
 
-use crate::sea::Sea;
+use crate::fake_cluster::FakeCluster;
 use bytes::Bytes;
 use messages::OsdFlags;
 use rados_core::Pool;
@@ -19,13 +19,13 @@ fn filled(byte: u8, size: u64) -> Bytes {
 }
 
 /// A cluster with one image, and that image's id.
-fn cluster(seed: u64, snapshots: &[&str]) -> (Sea, String) {
-    let sea = Sea::new(seed);
-    let id = sea.run(async {
+fn cluster(seed: u64, snapshots: &[&str]) -> (FakeCluster, String) {
+    let cluster = FakeCluster::new(seed);
+    let id = cluster.run(async {
         let layout = Create { order: 12, ..Create::default() };
-        let id = directory::create(&sea.pool(), NAME, SIZE, &layout).await.unwrap();
+        let id = directory::create(&cluster.pool(), NAME, SIZE, &layout).await.unwrap();
 
-        let image = open(&sea.pool()).await.unwrap();
+        let image = open(&cluster.pool()).await.unwrap();
         image.write(0, filled(AT_SNAPSHOT, SIZE)).await.unwrap();
         for name in snapshots {
             image.snap_create(name).await.unwrap();
@@ -34,14 +34,14 @@ fn cluster(seed: u64, snapshots: &[&str]) -> (Sea, String) {
         image.close().await.unwrap();
         id
     });
-    (sea, id)
+    (cluster, id)
 }
 
-async fn open(pool: &Pool<Sea>) -> Result<Image<Sea>, Errno> {
+async fn open(pool: &Pool<FakeCluster>) -> Result<Image<FakeCluster>, Errno> {
     Image::open(pool, NAME, &Open::default()).await
 }
 
-async fn content(pool: &Pool<Sea>, snapshot: Option<&str>) -> Result<Bytes, Errno> {
+async fn content(pool: &Pool<FakeCluster>, snapshot: Option<&str>) -> Result<Bytes, Errno> {
     let options = Open { snap: snapshot.map(str::to_owned), read_only: true, ..Open::default() };
     let image = Image::open(pool, NAME, &options).await?;
     image.read(0, image.size()).await
@@ -49,17 +49,17 @@ async fn content(pool: &Pool<Sea>, snapshot: Option<&str>) -> Result<Bytes, Errn
 
 /// Kills `command` after each number of changes, on a copy of `start`, and lets a new client `check`.
 fn kill_at_each_step(
-    start: &Sea,
-    command: impl AsyncFn(&Pool<Sea>) -> Result<(), Errno>,
-    check: impl AsyncFn(&Sea),
+    start: &FakeCluster,
+    command: impl AsyncFn(&Pool<FakeCluster>) -> Result<(), Errno>,
+    check: impl AsyncFn(&FakeCluster),
 ) {
     for changes in 1.. {
-        let sea = start.fork(changes.into());
-        let outcome = sea.run_for(changes, command(&sea.pool()));
+        let cluster = start.fork(changes.into());
+        let outcome = cluster.run_for(changes, command(&cluster.pool()));
 
         println!("killed after {changes} changes");
-        let sea = sea.after_a_crash();
-        sea.run(check(&sea));
+        let cluster = cluster.after_a_crash();
+        cluster.run(check(&cluster));
 
         if let Some(outcome) = outcome {
             assert_eq!(outcome, Ok(()));
@@ -69,22 +69,22 @@ fn kill_at_each_step(
     }
 }
 
-fn assert_nothing_is_left(sea: &Sea, id: &str) {
+fn assert_nothing_is_left(cluster: &FakeCluster, id: &str) {
     let left: Vec<_> =
-        sea.objects().into_iter().filter(|name| name.contains(id) || name.contains(NAME)).collect();
+        cluster.objects().into_iter().filter(|name| name.contains(id) || name.contains(NAME)).collect();
     assert_eq!(left, Vec::<String>::new());
 }
 
 /// The pool as the commands that free space use it.
-fn trying(pool: &Pool<Sea>) -> Pool<Sea> {
+fn trying(pool: &Pool<FakeCluster>) -> Pool<FakeCluster> {
     Pool { flags: OsdFlags::FULL_TRY, ..pool.clone() }
 }
 
-async fn remove(pool: &Pool<Sea>) -> Result<(), Errno> {
+async fn remove(pool: &Pool<FakeCluster>) -> Result<(), Errno> {
     removal::remove(&trying(pool), NAME, |_, _| ()).await
 }
 
-async fn assert_whole_or_absent(pool: &Pool<Sea>) {
+async fn assert_whole_or_absent(pool: &Pool<FakeCluster>) {
     match content(pool, None).await {
         Ok(found) => assert!(found == filled(NEWEST, SIZE), "it opens with holes"),
         Err(e) => assert_eq!(e, Errno::ENOENT),
@@ -99,14 +99,14 @@ fn an_interrupted_removal_leaves_no_image_with_holes_and_can_be_finished() {
             start.fill();
         }
 
-        kill_at_each_step(&start, remove, async |sea: &Sea| {
-            let pool = sea.pool();
+        kill_at_each_step(&start, remove, async |fake: &FakeCluster| {
+            let pool = fake.pool();
             assert_whole_or_absent(&pool).await;
 
             assert!(matches!(remove(&pool).await, Ok(()) | Err(Errno::ENOENT)));
             assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
             assert_eq!(directory::list(&pool).await.unwrap().len(), 0);
-            assert_nothing_is_left(sea, &id);
+            assert_nothing_is_left(fake, &id);
         });
     }
 }
@@ -115,8 +115,8 @@ fn an_interrupted_removal_leaves_no_image_with_holes_and_can_be_finished() {
 fn an_interrupted_removal_is_restored_whole_or_not_at_all() {
     let (start, id) = cluster(7, &[]);
 
-    kill_at_each_step(&start, remove, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, remove, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         if directory::trash_restore(&pool, &id, NAME).await.is_ok() {
             assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)), "it came back with holes");
         }
@@ -127,8 +127,8 @@ fn an_interrupted_removal_is_restored_whole_or_not_at_all() {
 fn the_end_of_an_interrupted_removal_spares_a_new_image_of_its_name() {
     let (start, id) = cluster(8, &[]);
 
-    kill_at_each_step(&start, remove, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, remove, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         if directory::list(&pool).await.unwrap().contains_key(NAME) {
             return;
         }
@@ -142,24 +142,24 @@ fn the_end_of_an_interrupted_removal_spares_a_new_image_of_its_name() {
 }
 
 /// A cluster whose image has its entry in the trash, and is otherwise untouched by its removal.
-fn barely_removed(seed: u64) -> (Sea, String) {
+fn barely_removed(seed: u64) -> (FakeCluster, String) {
     let (start, id) = cluster(seed, &[]);
     let killed_after = |changes| {
-        let sea = start.fork(seed);
-        assert_eq!(sea.run_for(changes, remove(&sea.pool())), None);
-        sea.after_a_crash()
+        let fake = start.fork(seed);
+        assert_eq!(fake.run_for(changes, remove(&fake.pool())), None);
+        fake.after_a_crash()
     };
-    let has_entry = |sea: &Sea| sea.run(directory::trash_entry(&sea.pool(), &id)).is_ok();
-    let sea = (1..).map(killed_after).find(has_entry).unwrap();
-    (sea, id)
+    let has_entry = |fake: &FakeCluster| fake.run(directory::trash_entry(&fake.pool(), &id)).is_ok();
+    let fake = (1..).map(killed_after).find(has_entry).unwrap();
+    (fake, id)
 }
 
 #[test]
 fn an_image_that_is_kept_after_an_interrupted_removal_survives_a_removal_of_its_former_name() {
     for is_renamed in [false, true] {
-        let (sea, id) = barely_removed(9);
-        let pool = sea.pool();
-        sea.run(async {
+        let (cluster, id) = barely_removed(9);
+        let pool = cluster.pool();
+        cluster.run(async {
             if is_renamed {
                 directory::rename(&pool, NAME, "other").await.unwrap();
                 assert_eq!(remove(&pool).await, Err(Errno::ENOENT));
@@ -177,33 +177,35 @@ fn an_image_that_is_kept_after_an_interrupted_removal_survives_a_removal_of_its_
 #[test]
 fn an_image_that_is_still_listed_gets_no_holes_from_its_removal_from_the_trash() {
     let (start, id) = barely_removed(10);
-    let purge = async |pool: &Pool<Sea>| directory::trash_remove(pool, &id, true, |_, _| ()).await;
+    let purge = async |pool: &Pool<FakeCluster>| directory::trash_remove(pool, &id, true, |_, _| ()).await;
 
-    kill_at_each_step(&start, purge, async |sea: &Sea| assert_whole_or_absent(&sea.pool()).await);
+    kill_at_each_step(&start, purge, async |cluster: &FakeCluster| {
+        assert_whole_or_absent(&cluster.pool()).await
+    });
 }
 
 #[test]
 fn a_removal_that_cannot_be_noted_in_the_trash_deletes_nothing() {
-    let (sea, id) = cluster(11, &[]);
-    let pool = sea.pool();
-    sea.run(directory::trash_move(&pool, NAME, Duration::ZERO)).unwrap();
-    let before = sea.objects();
+    let (fake, id) = cluster(11, &[]);
+    let pool = fake.pool();
+    fake.run(directory::trash_move(&pool, NAME, Duration::ZERO)).unwrap();
+    let before = fake.objects();
 
-    sea.refuse_trash();
-    assert_eq!(sea.run(directory::trash_remove(&pool, &id, true, |_, _| ())), Err(Errno::ENOSPC));
-    assert_eq!(sea.objects(), before);
+    fake.refuse_trash();
+    assert_eq!(fake.run(directory::trash_remove(&pool, &id, true, |_, _| ())), Err(Errno::ENOSPC));
+    assert_eq!(fake.objects(), before);
 }
 
 #[test]
 fn an_image_on_its_way_into_or_out_of_the_trash_comes_back_whole() {
     let (start, id) = cluster(2, &["kept"]);
-    let there_and_back = async |pool: &Pool<Sea>| {
+    let there_and_back = async |pool: &Pool<FakeCluster>| {
         directory::trash_move(pool, NAME, Duration::ZERO).await?;
         directory::trash_restore(pool, &id, NAME).await
     };
 
-    kill_at_each_step(&start, there_and_back, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, there_and_back, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         match directory::trash_restore(&pool, &id, NAME).await {
             Ok(()) | Err(Errno::ENOENT) => {}
             // The move has not ended, and the pool still lists the image.
@@ -221,10 +223,10 @@ fn an_image_on_its_way_into_or_out_of_the_trash_comes_back_whole() {
 fn an_image_that_is_half_removed_from_the_trash_cannot_be_restored() {
     let (start, id) = cluster(3, &[]);
     start.run(directory::trash_move(&start.pool(), NAME, Duration::ZERO)).unwrap();
-    let remove = async |pool: &Pool<Sea>| directory::trash_remove(pool, &id, true, |_, _| ()).await;
+    let remove = async |pool: &Pool<FakeCluster>| directory::trash_remove(pool, &id, true, |_, _| ()).await;
 
-    kill_at_each_step(&start, remove, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, remove, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         if directory::trash_restore(&pool, &id, NAME).await.is_ok() {
             return assert!(
                 content(&pool, None).await == Ok(filled(NEWEST, SIZE)),
@@ -233,21 +235,21 @@ fn an_image_that_is_half_removed_from_the_trash_cannot_be_restored() {
         }
 
         assert!(matches!(remove(&pool).await, Ok(()) | Err(Errno::ENOENT)));
-        assert_nothing_is_left(sea, &id);
+        assert_nothing_is_left(fake, &id);
     });
 }
 
 #[test]
 fn an_interrupted_rollback_keeps_its_snapshot_and_can_be_repeated() {
     let (start, _) = cluster(4, &["kept"]);
-    let roll_back = async |pool: &Pool<Sea>| {
+    let roll_back = async |pool: &Pool<FakeCluster>| {
         let image = open(pool).await?;
         image.snap_rollback("kept", |_, _| ()).await?;
         image.close().await
     };
 
-    kill_at_each_step(&start, roll_back, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, roll_back, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
 
         assert_eq!(roll_back(&pool).await, Ok(()));
@@ -258,7 +260,7 @@ fn an_interrupted_rollback_keeps_its_snapshot_and_can_be_repeated() {
 #[test]
 fn an_interrupted_removal_of_a_snapshot_harms_no_other_state() {
     let (start, _) = cluster(5, &["removed", "kept"]);
-    let remove = async |pool: &Pool<Sea>| {
+    let remove = async |pool: &Pool<FakeCluster>| {
         let image = open(pool).await?;
         let snapshot = image.header().user_snap("removed").map(|snapshot| snapshot.info.id);
         if let Ok(id) = snapshot {
@@ -267,9 +269,9 @@ fn an_interrupted_removal_of_a_snapshot_harms_no_other_state() {
         image.close().await
     };
 
-    kill_at_each_step(&start, remove, async |sea: &Sea| {
-        let pool = sea.pool();
-        sea.trim();
+    kill_at_each_step(&start, remove, async |fake: &FakeCluster| {
+        let pool = fake.pool();
+        fake.trim();
         assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)));
         assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
 
@@ -282,14 +284,14 @@ fn an_interrupted_removal_of_a_snapshot_harms_no_other_state() {
 fn an_interrupted_shrinking_keeps_what_is_to_stay() {
     const SMALLER: u64 = SIZE / 2 - 100;
     let (start, _) = cluster(6, &["kept"]);
-    let shrink = async |pool: &Pool<Sea>| {
+    let shrink = async |pool: &Pool<FakeCluster>| {
         let image = open(pool).await?;
         image.resize(SMALLER, true, |_, _| ()).await?;
         image.close().await
     };
 
-    kill_at_each_step(&start, shrink, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, shrink, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         assert!(content(&pool, None).await.unwrap().starts_with(&filled(NEWEST, SMALLER)));
         assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
 
@@ -308,7 +310,7 @@ fn an_interrupted_flattening_keeps_the_clone_whole() {
         base.clone_to("parent", &pool, NAME, &Create { order: 12, ..Create::default() }, 2).await.unwrap();
         base.close().await.unwrap();
     });
-    let flatten = async |pool: &Pool<Sea>| {
+    let flatten = async |pool: &Pool<FakeCluster>| {
         let image = open(pool).await?;
         if image.parent().is_some() {
             image.flatten(|_, _| ()).await?;
@@ -316,8 +318,8 @@ fn an_interrupted_flattening_keeps_the_clone_whole() {
         image.close().await
     };
 
-    kill_at_each_step(&start, flatten, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, flatten, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         assert!(content(&pool, None).await == Ok(filled(AT_SNAPSHOT, SIZE)));
 
         assert_eq!(flatten(&pool).await, Ok(()));
@@ -334,14 +336,14 @@ fn an_interrupted_sparsification_changes_no_byte() {
         image.write(0, wanted.clone()).await.unwrap();
         image.close().await.unwrap();
     });
-    let sparsify = async |pool: &Pool<Sea>| {
+    let sparsify = async |pool: &Pool<FakeCluster>| {
         let image = open(pool).await?;
         image.sparsify(4096, |_, _| ()).await?;
         image.close().await
     };
 
-    kill_at_each_step(&start, sparsify, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, sparsify, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         assert!(content(&pool, None).await == Ok(wanted.clone()));
         assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
 
@@ -365,10 +367,10 @@ fn an_interrupted_rollback_of_a_group_can_be_repeated() {
         image.close().await.unwrap();
         group::snap_named(&pool, &group_id, "kept").await.unwrap()
     });
-    let roll_back = async |pool: &Pool<Sea>| group::snap_rollback(pool, &snapshot, |_, _| ()).await;
+    let roll_back = async |pool: &Pool<FakeCluster>| group::snap_rollback(pool, &snapshot, |_, _| ()).await;
 
-    kill_at_each_step(&start, roll_back, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, roll_back, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         assert_eq!(roll_back(&pool).await, Ok(()));
         assert!(content(&pool, None).await == Ok(filled(NEWEST, SIZE)));
     });
@@ -378,7 +380,7 @@ fn an_interrupted_rollback_of_a_group_can_be_repeated() {
 fn an_interrupted_encryption_keeps_the_snapshots_and_can_be_repeated() {
     const HEADER: u64 = 2 << 12;
     let (start, _) = cluster(15, &["kept"]);
-    let encrypt = async |pool: &Pool<Sea>| {
+    let encrypt = async |pool: &Pool<FakeCluster>| {
         let key: Vec<u8> = (0..64).collect();
         let volume = luks::Volume { data_offset: HEADER, sectors: luks::Sectors::new(512, &key).unwrap() };
         let image = open(pool).await?;
@@ -386,8 +388,8 @@ fn an_interrupted_encryption_keeps_the_snapshots_and_can_be_repeated() {
         image.close().await
     };
 
-    kill_at_each_step(&start, encrypt, async |sea: &Sea| {
-        let pool = sea.pool();
+    kill_at_each_step(&start, encrypt, async |fake: &FakeCluster| {
+        let pool = fake.pool();
         assert!(content(&pool, Some("kept")).await == Ok(filled(AT_SNAPSHOT, SIZE)));
 
         assert_eq!(encrypt(&pool).await, Ok(()));

@@ -1,27 +1,27 @@
-//! Images on a cluster in memory ([`sea::Sea`]), compared with plain bytes.
+//! Images on a cluster in memory ([`cluster::FakeCluster`]), compared with plain bytes.
 
-mod drafts;
+mod builder;
 mod failover;
+mod fake_cluster;
 mod interruptions;
 mod migration;
 mod mirror;
 mod options;
-mod sea;
 
 use bytes::Bytes;
-use dice::Dice;
+use fake_cluster::FakeCluster;
 use rbd_core::sync::{Slot, within};
 use rbd_core::{Create, Image, Open, directory};
-use sea::Sea;
+use rng::Rng;
 use std::task::Poll;
 
 const SIZE: u64 = 100_000;
 
 /// An image with a cache of this size.
-async fn open_cached(sea: &Sea, max_dirty: u64, after_flush: bool) -> Image<Sea> {
-    sea.set_option("rbd_cache_max_dirty", &max_dirty.to_string());
-    sea.set_option("rbd_cache_writethrough_until_flush", &after_flush.to_string());
-    Image::open(&sea.pool(), "i", &Open { cache: true, ..Open::default() }).await.unwrap()
+async fn open_cached(cluster: &FakeCluster, max_dirty: u64, after_flush: bool) -> Image<FakeCluster> {
+    cluster.set_option("rbd_cache_max_dirty", &max_dirty.to_string());
+    cluster.set_option("rbd_cache_writethrough_until_flush", &after_flush.to_string());
+    Image::open(&cluster.pool(), "i", &Open { cache: true, ..Open::default() }).await.unwrap()
 }
 
 /// An image, as it should be.
@@ -46,13 +46,13 @@ impl Model {
     }
 }
 
-async fn write_then(image: &Image<Sea>, at: u64, bytes: Bytes) {
+async fn write_then(image: &Image<FakeCluster>, at: u64, bytes: Bytes) {
     let slot = Slot::default();
     let done = slot.clone();
     image.write_then(at, bytes, move |result| done.give(result));
     slot.take().await.unwrap();
 }
-async fn read_then(image: &Image<Sea>, at: u64, length: u64) -> Vec<u8> {
+async fn read_then(image: &Image<FakeCluster>, at: u64, length: u64) -> Vec<u8> {
     let slot = Slot::default();
     let done = slot.clone();
     image.read_then(at, length, move |found| {
@@ -65,14 +65,14 @@ async fn read_then(image: &Image<Sea>, at: u64, length: u64) -> Vec<u8> {
 }
 
 /// Changes an image in every way, one step after the other, and compares all that is read.
-async fn live(image: &Image<Sea>, model: &mut Model, dice: &mut Dice) {
-    for step in 0..dice.range(20, 120) {
-        let at = dice.below(SIZE);
-        let most = if dice.one_in(4) { 30_000 } else { 3000 };
-        let length = dice.below((SIZE - at).min(most)) + 1;
+async fn live(image: &Image<FakeCluster>, model: &mut Model, rng: &mut Rng) {
+    for step in 0..rng.range(20, 120) {
+        let at = rng.below(SIZE);
+        let most = if rng.one_in(4) { 30_000 } else { 3000 };
+        let length = rng.below((SIZE - at).min(most)) + 1;
         let (from, to) = (at as usize, (at + length) as usize);
         let bytes = vec![step as u8 + 1; length as usize];
-        match dice.below(20) {
+        match rng.below(20) {
             0..6 => {
                 write_then(image, at, bytes.clone().into()).await;
                 model.change(from, &bytes);
@@ -98,7 +98,7 @@ async fn live(image: &Image<Sea>, model: &mut Model, dice: &mut Dice) {
                 }
             }
             12 => {
-                let pattern = [step as u8, 1, 2, 3, 4, 5][..*dice.pick(&[1, 4, 6])].to_vec();
+                let pattern = [step as u8, 1, 2, 3, 4, 5][..*rng.pick(&[1, 4, 6])].to_vec();
                 let all = pattern.repeat(bytes.len() / pattern.len());
                 image.write_same(at, all.len() as u64, pattern.into()).await.unwrap();
                 model.change(from, &all);
@@ -120,15 +120,15 @@ async fn live(image: &Image<Sea>, model: &mut Model, dice: &mut Dice) {
 }
 
 fn play(seed: u64) {
-    let (sea, mut dice) = (Sea::new(seed), Dice::stream(seed, 1));
-    let pool = sea.pool();
-    let features = *dice.pick(&[1, 5, 61, 63 & !2]);
-    let (stripe_unit, stripe_count) = *dice.pick(&[(0, 0), (0, 0), (4096, 3)]);
+    let (cluster, mut rng) = (FakeCluster::new(seed), Rng::stream(seed, 1));
+    let pool = cluster.pool();
+    let features = *rng.pick(&[1, 5, 61, 63 & !2]);
+    let (stripe_unit, stripe_count) = *rng.pick(&[(0, 0), (0, 0), (4096, 3)]);
     let how = Create { order: 14, features, stripe_unit, stripe_count, ..Create::default() };
     let mut model = Model { now: vec![0; SIZE as usize], since: Vec::new(), snaps: Vec::new() };
-    sea.run(async {
+    cluster.run(async {
         directory::create(&pool, "i", SIZE, &how).await.unwrap();
-        if dice.one_in(2) {
+        if rng.one_in(2) {
             // A child: some of its bytes are the parent's.
             let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();
             parent.write(30_000, vec![200; 50_000].into()).await.unwrap();
@@ -142,11 +142,11 @@ fn play(seed: u64) {
         }
     });
     model.since = model.now.iter().map(|b| vec![*b]).collect();
-    let max_dirty = *dice.pick(&[0, 1, 10_000, 1 << 20]);
-    let closes = sea.run(async {
-        let image = open_cached(&sea, max_dirty, false).await;
-        live(&image, &mut model, &mut dice).await;
-        let closes = dice.one_in(2);
+    let max_dirty = *rng.pick(&[0, 1, 10_000, 1 << 20]);
+    let closes = cluster.run(async {
+        let image = open_cached(&cluster, max_dirty, false).await;
+        live(&image, &mut model, &mut rng).await;
+        let closes = rng.one_in(2);
         if closes {
             image.close().await.unwrap();
             model.flushed();
@@ -154,17 +154,17 @@ fn play(seed: u64) {
         closes
     });
     // Another client, after the first one's end or death.
-    let sea = sea.after_a_crash();
-    sea.run(async {
+    let cluster = cluster.after_a_crash();
+    cluster.run(async {
         let how = Open { read_only: true, ..Open::default() };
-        let image = Image::open(&sea.pool(), "i", &how).await.unwrap();
+        let image = Image::open(&cluster.pool(), "i", &how).await.unwrap();
         let found = image.read(0, SIZE).await.unwrap();
         for (i, b) in found.iter().enumerate() {
             assert!(model.since[i].contains(b), "{b} at {i} of {:?}, closed: {closes}", model.since[i]);
         }
         for (name, bytes) in &model.snaps {
             let how = Open { snap: Some(name.clone()), ..how.clone() };
-            let image = Image::open(&sea.pool(), "i", &how).await.unwrap();
+            let image = Image::open(&cluster.pool(), "i", &how).await.unwrap();
             assert!(image.read(0, SIZE).await.unwrap() == *bytes, "snapshot {name}");
         }
     });
@@ -181,31 +181,31 @@ fn an_image_is_like_plain_bytes_with_and_without_a_cache() {
 
 #[test]
 fn many_small_writes_leave_in_few_requests_and_are_durable_after_a_flush() {
-    let sea = Sea::new(1);
-    let pool = sea.pool();
-    sea.run(async {
+    let cluster = FakeCluster::new(1);
+    let pool = cluster.pool();
+    cluster.run(async {
         directory::create(&pool, "i", 4 << 20, &Create::default()).await.unwrap();
-        let image = open_cached(&sea, 1 << 20, false).await;
+        let image = open_cached(&cluster, 1 << 20, false).await;
         image.write(0, Bytes::from_static(b"x")).await.unwrap();
-        let before = sea.writes();
+        let before = cluster.writes();
         for i in 0..200 {
             write_then(&image, i * 8192, vec![i as u8; 4096].into()).await;
         }
         image.flush().await.unwrap();
-        assert!(sea.writes() - before < 20, "{} requests", sea.writes() - before);
+        assert!(cluster.writes() - before < 20, "{} requests", cluster.writes() - before);
     });
-    let sea = sea.after_a_crash();
-    sea.run(async {
-        let image = Image::open(&sea.pool(), "i", &Open::default()).await.unwrap();
+    let cluster = cluster.after_a_crash();
+    cluster.run(async {
+        let image = Image::open(&cluster.pool(), "i", &Open::default()).await.unwrap();
         assert_eq!(image.read(199 * 8192, 4096).await.unwrap(), vec![199; 4096]);
     });
 }
 
 #[test]
 fn a_pattern_is_not_repeated_in_memory_for_its_whole_range() {
-    let sea = Sea::new(1);
-    let pool = sea.pool();
-    sea.run(async {
+    let cluster = FakeCluster::new(1);
+    let pool = cluster.pool();
+    cluster.run(async {
         directory::create(&pool, "i", SIZE, &Create { order: 14, ..Create::default() }).await.unwrap();
         let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
         // (The range is cut off where the image ends. No machine could hold it.)
@@ -216,9 +216,9 @@ fn a_pattern_is_not_repeated_in_memory_for_its_whole_range() {
 
 #[test]
 fn a_refresh_waits_for_one_that_is_under_way() {
-    let sea = Sea::new(1);
-    let pool = sea.pool();
-    sea.run(async {
+    let cluster = FakeCluster::new(1);
+    let pool = cluster.pool();
+    cluster.run(async {
         directory::create(&pool, "i", SIZE, &Create { features: 1, ..Create::default() }).await.unwrap();
         // (Its first request reads the header again.)
         let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
@@ -233,10 +233,10 @@ fn a_refresh_waits_for_one_that_is_under_way() {
 #[test]
 fn an_image_opens_whenever_it_loses_a_snapshot_and_its_parent() {
     for steps in 0.. {
-        let sea = Sea::new(1);
+        let cluster = FakeCluster::new(1);
         let (pool, how) =
-            (sea.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
-        let was_open = sea.run(async {
+            (cluster.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
+        let was_open = cluster.run(async {
             directory::create(&pool, "i", SIZE, &how).await.unwrap();
             let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();
             parent.snap_create("s").await.unwrap();
@@ -267,19 +267,19 @@ fn an_image_opens_whenever_it_loses_a_snapshot_and_its_parent() {
 #[test]
 fn a_copy_and_a_diff_have_what_was_written_and_not_flushed() {
     const OBJECTS: u64 = 400;
-    let sea = Sea::new(3);
-    let pool = sea.pool();
+    let cluster = FakeCluster::new(3);
+    let pool = cluster.pool();
     let how = Create { order: 12, ..Create::default() };
-    sea.run(async {
+    cluster.run(async {
         directory::create(&pool, "i", OBJECTS << 12, &how).await.unwrap();
-        let image = open_cached(&sea, 8 << 20, false).await;
+        let image = open_cached(&cluster, 8 << 20, false).await;
         // The objects that are read first are written last.
         let fill = async |byte: u8| {
             for object in (0..OBJECTS).rev() {
                 write_then(&image, object << 12, vec![byte; 4096].into()).await;
             }
         };
-        sea.slow_down();
+        cluster.slow_down();
         fill(7).await;
         image.deep_copy_to(&pool, "deep", &how, false, |_, _| ()).await.unwrap();
         let copy = Image::open(&pool, "deep", &Open::default()).await.unwrap();
@@ -298,36 +298,36 @@ fn a_copy_and_a_diff_have_what_was_written_and_not_flushed() {
 
 #[test]
 fn without_a_flush_nobody_has_a_cache_who_does_not_know_of_it() {
-    let sea = Sea::new(2);
-    let pool = sea.pool();
-    sea.run(async {
+    let cluster = FakeCluster::new(2);
+    let pool = cluster.pool();
+    cluster.run(async {
         directory::create(&pool, "i", 4 << 20, &Create::default()).await.unwrap();
-        let image = open_cached(&sea, 1 << 20, true).await;
+        let image = open_cached(&cluster, 1 << 20, true).await;
         for i in 0..3 {
-            let before = sea.writes();
+            let before = cluster.writes();
             write_then(&image, i << 13, vec![1; 4096].into()).await;
-            assert!(sea.writes() > before, "it is durable");
+            assert!(cluster.writes() > before, "it is durable");
         }
         image.flush().await.unwrap();
-        let before = sea.writes();
+        let before = cluster.writes();
         write_then(&image, 0, vec![1; 4096].into()).await;
-        assert_eq!(sea.writes(), before);
+        assert_eq!(cluster.writes(), before);
     });
 }
 
 #[test]
 fn a_clone_can_be_removed_wherever_its_client_died() {
     for steps in 0.. {
-        let sea = Sea::new(steps);
+        let cluster = FakeCluster::new(steps);
         let (pool, how) =
-            (sea.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
-        let parent = sea.run(async {
+            (cluster.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
+        let parent = cluster.run(async {
             directory::create(&pool, "i", SIZE, &how).await.unwrap();
             let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();
             parent.snap_create("s").await.unwrap();
             parent
         });
-        let clear = async |pool: &rados_core::Pool<Sea>| {
+        let clear = async |pool: &rados_core::Pool<FakeCluster>| {
             let parent = Image::open(pool, "i", &Open::default()).await.unwrap();
             if let Ok(snap) = parent.header().user_snap("s") {
                 parent.snap_remove(snap.info.id).await.unwrap();
@@ -341,13 +341,13 @@ fn a_clone_can_be_removed_wherever_its_client_died() {
         };
         let mut polls = 0..steps;
         let death = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
-        let whole = sea.run(within(death, async {
+        let whole = cluster.run(within(death, async {
             parent.clone_to("s", &pool, "c", &how, 2).await.unwrap();
             clear(&pool).await;
         }));
-        let sea = sea.after_a_crash();
-        sea.run(async {
-            let pool = sea.pool();
+        let cluster = cluster.after_a_crash();
+        cluster.run(async {
+            let pool = cluster.pool();
             clear(&pool).await;
             // (A snapshot that has stayed would refuse this.)
             directory::remove(&pool, "i", |_, _| ()).await.unwrap();

@@ -1,11 +1,11 @@
 //! Migrations against plain bytes: with writes meanwhile, and with a client that dies after each change.
 
-use crate::sea::Sea;
-use dice::Dice;
+use crate::fake_cluster::FakeCluster;
 use rados_core::Pool;
 use rbd_core::migration::{self, Error, State};
 use rbd_core::sync::{Boxed, all};
 use rbd_core::{Create, Image, Open, directory, group};
+use rng::Rng;
 use types::rbd::feature;
 use types::{Errno, SnapId};
 
@@ -38,45 +38,45 @@ enum Step {
     Abort,
 }
 
-fn any_layout(dice: &mut Dice) -> Create {
-    let (order, stripe_unit, stripe_count) = *dice.pick(&[(14, 0, 0), (14, 0, 0), (13, 0, 0), (13, 4096, 3)]);
-    Create { order, features: *dice.pick(&[1, 5, 61, 61]), stripe_unit, stripe_count, data_pool: None }
+fn any_layout(rng: &mut Rng) -> Create {
+    let (order, stripe_unit, stripe_count) = *rng.pick(&[(14, 0, 0), (14, 0, 0), (13, 0, 0), (13, 4096, 3)]);
+    Create { order, features: *rng.pick(&[1, 5, 61, 61]), stripe_unit, stripe_count, data_pool: None }
 }
 
 impl Model {
     /// An image "i" with a history.
-    async fn new(pool: &Pool<Sea>, dice: &mut Dice) -> Model {
-        let changes_pool = dice.one_in(2);
+    async fn new(pool: &Pool<FakeCluster>, rng: &mut Rng) -> Model {
+        let changes_pool = rng.one_in(2);
         let mut model = Model {
             now: vec![0; SIZE as usize],
             snaps: Vec::new(),
             clones: Vec::new(),
             first_snaps: Vec::new(),
-            in_group: dice.one_in(3),
-            how: any_layout(dice),
-            flatten: dice.one_in(3),
+            in_group: rng.one_in(3),
+            how: any_layout(rng),
+            flatten: rng.one_in(3),
             changes_pool,
-            new_name: if dice.one_in(2) { "i" } else { "new" },
-            by_source: dice.one_in(3),
+            new_name: if rng.one_in(2) { "i" } else { "new" },
+            by_source: rng.one_in(3),
         };
-        if dice.one_in(2) {
-            directory::create(pool, "parent", SIZE, &any_layout(dice)).await.unwrap();
+        if rng.one_in(2) {
+            directory::create(pool, "parent", SIZE, &any_layout(rng)).await.unwrap();
             let parent = Image::open(pool, "parent", &Open::default()).await.unwrap();
             parent.write(5000, vec![200; 30_000].into()).await.unwrap();
             model.now[5000..35_000].fill(200);
             parent.snap_create("s").await.unwrap();
             parent.snap_protect("s").await.unwrap();
-            parent.clone_to("s", pool, "i", &any_layout(dice), dice.range(1, 3) as u8).await.unwrap();
+            parent.clone_to("s", pool, "i", &any_layout(rng), rng.range(1, 3) as u8).await.unwrap();
             parent.close().await.unwrap();
         } else {
-            directory::create(pool, "i", SIZE, &any_layout(dice)).await.unwrap();
+            directory::create(pool, "i", SIZE, &any_layout(rng)).await.unwrap();
         }
         let image = Image::open(pool, "i", &Open::default()).await.unwrap();
-        model.change(&image, dice, true).await;
-        for (i, (snap, bytes)) in model.snaps.iter().enumerate().take(dice.index(3)) {
+        model.change(&image, rng, true).await;
+        for (i, (snap, bytes)) in model.snaps.iter().enumerate().take(rng.index(3)) {
             let name = format!("clone{i}");
             image.snap_protect(snap).await.unwrap();
-            image.clone_to(snap, pool, &name, &any_layout(dice), i as u8 + 1).await.unwrap();
+            image.clone_to(snap, pool, &name, &any_layout(rng), i as u8 + 1).await.unwrap();
             model.clones.push((name, bytes.clone()));
         }
         image.metadata_set("key", b"value").await.unwrap();
@@ -90,14 +90,14 @@ impl Model {
     }
 
     /// Changes an image at random.
-    async fn change(&mut self, image: &Image<Sea>, dice: &mut Dice, may_shrink: bool) {
-        for _ in 0..dice.range(0, 14) {
+    async fn change(&mut self, image: &Image<FakeCluster>, rng: &mut Rng, may_shrink: bool) {
+        for _ in 0..rng.range(0, 14) {
             let size = self.now.len() as u64;
-            let at = if dice.one_in(4) { dice.below(size) / 8192 * 8192 } else { dice.below(size) };
-            let length = (size - at).min(if dice.one_in(3) { 16_384 } else { dice.range(1, 6000) });
-            let (range, byte) = (at as usize..(at + length) as usize, dice.range(1, 199) as u8);
+            let at = if rng.one_in(4) { rng.below(size) / 8192 * 8192 } else { rng.below(size) };
+            let length = (size - at).min(if rng.one_in(3) { 16_384 } else { rng.range(1, 6000) });
+            let (range, byte) = (at as usize..(at + length) as usize, rng.range(1, 199) as u8);
             let bytes = vec![byte; length as usize];
-            match dice.below(12) {
+            match rng.below(12) {
                 0..4 => {
                     image.write(at, bytes.into()).await.unwrap();
                     self.now[range].fill(byte);
@@ -112,7 +112,7 @@ impl Model {
                     self.now[range.start] = byte;
                 }
                 7 => {
-                    let new = *dice.pick(&[13_000, 24_576, 49_152, 70_001]);
+                    let new = *rng.pick(&[13_000, 24_576, 49_152, 70_001]);
                     if new >= size || may_shrink {
                         image.resize(new, true, |_, _| ()).await.unwrap();
                         self.now.resize(new as usize, 0);
@@ -123,7 +123,7 @@ impl Model {
                     image.snap_remove(image.header().user_snap(&name).unwrap().info.id).await.unwrap();
                 }
                 _ => {
-                    let name = format!("s{}", dice.roll());
+                    let name = format!("s{}", rng.next_u64());
                     image.snap_create(&name).await.unwrap();
                     self.snaps.push((name, self.now.clone()));
                 }
@@ -131,15 +131,15 @@ impl Model {
         }
     }
 
-    fn target_pool(&self, sea: &Sea) -> Pool<Sea> {
-        if self.changes_pool { sea.other_pool() } else { sea.pool() }
+    fn target_pool(&self, cluster: &FakeCluster) -> Pool<FakeCluster> {
+        if self.changes_pool { cluster.other_pool() } else { cluster.pool() }
     }
-    async fn open_target(&self, sea: &Sea) -> Image<Sea> {
-        Image::open(&self.target_pool(sea), self.new_name, &Open::default()).await.unwrap()
+    async fn open_target(&self, cluster: &FakeCluster) -> Image<FakeCluster> {
+        Image::open(&self.target_pool(cluster), self.new_name, &Open::default()).await.unwrap()
     }
 
-    async fn take(&self, sea: &Sea, step: Step) -> Result<(), Error> {
-        let (from, to) = (sea.pool(), self.target_pool(sea));
+    async fn take(&self, cluster: &FakeCluster, step: Step) -> Result<(), Error> {
+        let (from, to) = (cluster.pool(), self.target_pool(cluster));
         let (pool, name) = if self.by_source { (&from, "i") } else { (&to, self.new_name) };
         match step {
             Step::Prepare => {
@@ -151,15 +151,15 @@ impl Model {
         }
     }
 
-    async fn check_clones(&self, sea: &Sea) {
+    async fn check_clones(&self, cluster: &FakeCluster) {
         for (name, bytes) in &self.clones {
-            let clone = Image::open(&sea.pool(), name, &READ_ONLY).await.unwrap();
+            let clone = Image::open(&cluster.pool(), name, &READ_ONLY).await.unwrap();
             assert!(clone.read(0, clone.size()).await.unwrap() == *bytes, "{name}");
         }
     }
 
     /// Compares all states of an image, by reads and by differences.
-    async fn check(&self, pool: &Pool<Sea>, name: &str) {
+    async fn check(&self, pool: &Pool<FakeCluster>, name: &str) {
         let image = Image::open(pool, name, &READ_ONLY).await.unwrap();
         assert_eq!(image.header().snaps.len(), self.snaps.len());
         assert_eq!(image.metadata_get("key").await.unwrap(), "value");
@@ -187,12 +187,12 @@ impl Model {
     }
 
     /// Compares the image that is left in the end, and removes all. Nothing may stay.
-    fn check_end(&self, sea: &Sea, last: Step) {
+    fn check_end(&self, cluster: &FakeCluster, last: Step) {
         let (pool, name, snaps) = match last {
-            Step::Commit => (self.target_pool(sea), self.new_name, &self.snaps),
-            _ => (sea.pool(), "i", &self.first_snaps),
+            Step::Commit => (self.target_pool(cluster), self.new_name, &self.snaps),
+            _ => (cluster.pool(), "i", &self.first_snaps),
         };
-        sea.run(async {
+        cluster.run(async {
             Model { snaps: snaps.clone(), ..self.clone() }.check(&pool, name).await;
             let image = Image::open(&pool, name, &Open::default()).await.unwrap();
             assert_eq!(image.header().migration, None);
@@ -202,28 +202,28 @@ impl Model {
             assert!(image.read(0, image.size()).await.unwrap() == self.now);
             image.close().await.unwrap();
             if self.in_group {
-                let id = group::id_of(&sea.pool(), "g").await.unwrap();
-                assert_eq!(group::members(&sea.pool(), &id).await.unwrap().len(), 1);
+                let id = group::id_of(&cluster.pool(), "g").await.unwrap();
+                assert_eq!(group::members(&cluster.pool(), &id).await.unwrap().len(), 1);
             }
-            group::remove(&sea.pool(), "g").await.unwrap();
+            group::remove(&cluster.pool(), "g").await.unwrap();
             for (name, _) in &self.clones {
-                remove(&sea.pool(), name).await;
+                remove(&cluster.pool(), name).await;
             }
             remove(&pool, name).await;
-            if directory::id_of(&sea.pool(), "parent").await.is_ok() {
-                remove(&sea.pool(), "parent").await;
+            if directory::id_of(&cluster.pool(), "parent").await.is_ok() {
+                remove(&cluster.pool(), "parent").await;
             }
-            for pool in [sea.pool(), sea.other_pool()] {
+            for pool in [cluster.pool(), cluster.other_pool()] {
                 assert_eq!(directory::list(&pool).await.unwrap().len(), 0);
                 assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
             }
         });
-        sea.trim();
-        assert_eq!(Vec::from_iter(sea.objects().into_iter().filter(|name| name.contains('.'))), [""; 0]);
+        cluster.trim();
+        assert_eq!(Vec::from_iter(cluster.objects().into_iter().filter(|name| name.contains('.'))), [""; 0]);
     }
 }
 
-async fn remove(pool: &Pool<Sea>, name: &str) {
+async fn remove(pool: &Pool<FakeCluster>, name: &str) {
     let image = Image::open(pool, name, &Open::default()).await.unwrap();
     for snap in image.snaps().await.unwrap() {
         if snap.protection != 0 {
@@ -249,78 +249,78 @@ fn for_seeds(count: u64, play: fn(u64)) {
 #[test]
 fn a_target_is_like_its_source_while_it_is_written_and_copied() {
     for_seeds(30, |seed| {
-        let (mut sea, mut dice) = (Sea::new(seed), Dice::stream(seed, 1));
-        let mut model = sea.run(Model::new(&sea.pool(), &mut dice));
-        sea.run(model.take(&sea, Step::Prepare)).unwrap();
+        let (mut cluster, mut rng) = (FakeCluster::new(seed), Rng::stream(seed, 1));
+        let mut model = cluster.run(Model::new(&cluster.pool(), &mut rng));
+        cluster.run(model.take(&cluster, Step::Prepare)).unwrap();
         // It hears of nothing, as a clone's parent does not.
         let how = Open { snap: model.snaps.last().map(|(name, _)| name.clone()), ..READ_ONLY };
-        let unwatched = sea.run(Image::open(&model.target_pool(&sea), model.new_name, &how)).unwrap();
-        let (first, is_executed) = (sea.clone(), !dice.one_in(4));
-        sea = sea.after_a_crash();
-        if sea.run_for(dice.below(12) as u32, model.take(&sea, Step::Execute)).is_none() {
-            sea = sea.after_a_crash();
+        let unwatched = cluster.run(Image::open(&model.target_pool(&cluster), model.new_name, &how)).unwrap();
+        let (first, is_executed) = (cluster.clone(), !rng.one_in(4));
+        cluster = cluster.after_a_crash();
+        if cluster.run_for(rng.below(12) as u32, model.take(&cluster, Step::Execute)).is_none() {
+            cluster = cluster.after_a_crash();
         }
-        sea.run(async {
-            model.check(&model.target_pool(&sea), model.new_name).await;
-            let image = model.open_target(&sea).await;
+        cluster.run(async {
+            model.check(&model.target_pool(&cluster), model.new_name).await;
+            let image = model.open_target(&cluster).await;
             // (Without notifies, two clients cannot hand a lock over.)
             if is_executed && !image.header().has(feature::EXCLUSIVE_LOCK) {
                 let plan = model.clone();
                 let execute: Boxed<'_, ()> =
-                    Box::pin(async { plan.take(&sea, Step::Execute).await.unwrap() });
-                all(vec![execute, Box::pin(model.change(&image, &mut dice, false))]).await;
+                    Box::pin(async { plan.take(&cluster, Step::Execute).await.unwrap() });
+                all(vec![execute, Box::pin(model.change(&image, &mut rng, false))]).await;
             } else {
-                model.change(&image, &mut dice, false).await;
+                model.change(&image, &mut rng, false).await;
             }
             image.close().await.unwrap();
-            model.check(&model.target_pool(&sea), model.new_name).await;
+            model.check(&model.target_pool(&cluster), model.new_name).await;
             if is_executed {
-                model.take(&sea, Step::Execute).await.unwrap();
-                let image = model.open_target(&sea).await;
-                model.change(&image, &mut dice, true).await;
+                model.take(&cluster, Step::Execute).await.unwrap();
+                let image = model.open_target(&cluster).await;
+                model.change(&image, &mut rng, true).await;
                 image.close().await.unwrap();
             }
         });
-        let last = if is_executed && !dice.one_in(3) { Step::Commit } else { Step::Abort };
-        sea.run(model.take(&sea, last)).unwrap();
-        sea.trim();
+        let last = if is_executed && !rng.one_in(3) { Step::Commit } else { Step::Abort };
+        cluster.run(model.take(&cluster, last)).unwrap();
+        cluster.trim();
         let kept = model.snaps.iter().find(|(name, _)| how.snap.as_ref() == Some(name));
         if let Some((_, bytes)) = kept.filter(|_| last == Step::Commit) {
             assert!(first.run(unwatched.read(0, unwatched.size())).unwrap() == *bytes, "without a watch");
         }
-        model.check_end(&sea, last);
+        model.check_end(&cluster, last);
     });
 }
 
 /// Lets the client of a step die after each of its changes in turn. Then the step is repeated, or the
 /// migration aborted.
 fn crash_in(step: Step, seed: u64) {
-    let (start, mut dice) = (Sea::new(seed), Dice::stream(seed, 2));
-    let mut model = start.run(Model::new(&start.pool(), &mut dice));
+    let (start, mut rng) = (FakeCluster::new(seed), Rng::stream(seed, 2));
+    let mut model = start.run(Model::new(&start.pool(), &mut rng));
     start.run(async {
         if step != Step::Prepare {
             model.take(&start, Step::Prepare).await.unwrap();
-            let is_executed = step == Step::Commit || step == Step::Abort && dice.one_in(2);
+            let is_executed = step == Step::Commit || step == Step::Abort && rng.one_in(2);
             if is_executed {
                 model.take(&start, Step::Execute).await.unwrap();
             }
             let image = model.open_target(&start).await;
-            model.change(&image, &mut dice, is_executed).await;
+            model.change(&image, &mut rng, is_executed).await;
             image.close().await.unwrap();
         }
     });
     for writes in (1..).step_by(if long_form().is_some() { 1 } else { 7 }) {
-        let sea = start.fork(1000 + u64::from(writes));
-        if let Some(done) = sea.run_for(writes, model.take(&sea, step)) {
+        let cluster = start.fork(1000 + u64::from(writes));
+        if let Some(done) = cluster.run_for(writes, model.take(&cluster, step)) {
             done.unwrap();
             return assert!(writes > 2);
         }
-        let sea = sea.after_a_crash();
-        let gives_up = step != Step::Commit && dice.one_in(2);
-        let last = sea.run(async {
-            model.check_clones(&sea).await;
+        let cluster = cluster.after_a_crash();
+        let gives_up = step != Step::Commit && rng.one_in(2);
+        let last = cluster.run(async {
+            model.check_clones(&cluster).await;
             if step == Step::Execute {
-                model.check(&model.target_pool(&sea), model.new_name).await;
+                model.check(&model.target_pool(&cluster), model.new_name).await;
             }
             let steps: &[Step] = match step {
                 Step::Prepare if !gives_up => &[Step::Prepare, Step::Execute, Step::Commit],
@@ -331,7 +331,7 @@ fn crash_in(step: Step, seed: u64) {
             // (The target has no name before it is made.)
             let plan = Model { by_source: model.by_source || step == Step::Prepare, ..model.clone() };
             for next in steps {
-                let done = plan.take(&sea, *next).await.map_err(|e| e.errno);
+                let done = plan.take(&cluster, *next).await.map_err(|e| e.errno);
                 // The dead client may have made its last change, or none that counts.
                 let may_be_over = step != Step::Execute && steps.len() == 1;
                 let is_over = matches!(done, Err(Errno::EINVAL | Errno::ENOENT));
@@ -339,7 +339,8 @@ fn crash_in(step: Step, seed: u64) {
             }
             steps[steps.len() - 1]
         });
-        let checked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| model.check_end(&sea, last)));
+        let checked =
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| model.check_end(&cluster, last)));
         assert!(checked.is_ok(), "{last:?} after {writes} changes");
     }
 }
@@ -363,10 +364,10 @@ fn an_abort_can_be_repeated_wherever_its_client_died() {
 
 #[test]
 fn what_would_lose_data_is_refused() {
-    let sea = Sea::new(1);
-    let (from, to, how) = (sea.pool(), sea.other_pool(), Create { order: 14, ..Create::default() });
+    let cluster = FakeCluster::new(1);
+    let (from, to, how) = (cluster.pool(), cluster.other_pool(), Create { order: 14, ..Create::default() });
     let errno = |done: Result<(), Error>| done.unwrap_err().errno;
-    sea.run(async {
+    cluster.run(async {
         let id = directory::create(&from, "i", SIZE, &how).await.unwrap();
         directory::create(&to, "taken", SIZE, &how).await.unwrap();
         assert_eq!(errno(migration::execute(&from, "i", |_, _| ()).await), Errno::EINVAL);
@@ -393,9 +394,9 @@ fn what_would_lose_data_is_refused() {
 
         migration::execute(&to, "i", |_, _| ()).await.unwrap();
     });
-    assert!(sea.run_for(2, migration::commit(&to, "i", |_, _| ())).is_none());
-    let sea = sea.after_a_crash();
-    for pool in [sea.pool(), sea.other_pool()] {
-        assert_eq!(errno(sea.run(migration::abort(&pool, "i", |_, _| ()))), Errno::EINVAL);
+    assert!(cluster.run_for(2, migration::commit(&to, "i", |_, _| ())).is_none());
+    let cluster = cluster.after_a_crash();
+    for pool in [cluster.pool(), cluster.other_pool()] {
+        assert_eq!(errno(cluster.run(migration::abort(&pool, "i", |_, _| ()))), Errno::EINVAL);
     }
 }

@@ -1,11 +1,11 @@
 //! Two clusters in memory that mirror an image, with daemons and operators who die at any step.
 
-use crate::sea::Sea;
-use dice::Dice;
+use crate::fake_cluster::FakeCluster;
 use rados_core::Pool;
 use rbd_core::mirror::{Direction, ImageMode, Link, PoolMode, Replay, Report, pool};
 use rbd_core::sync::within;
 use rbd_core::{Create, Image, Open, directory};
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::task::Poll;
 use types::rbd::snap_ns;
@@ -17,11 +17,11 @@ const SIZE: u64 = 300_000;
 type View = (Vec<u8>, BTreeMap<String, (Vec<u8>, u8)>, Vec<u8>);
 
 /// The sites, by their places.
-pub struct Sites(pub [Sea; 2]);
+pub struct Sites(pub [FakeCluster; 2]);
 
 impl Sites {
     pub fn new(seed: u64) -> Sites {
-        let sites = Sites([Sea::new(seed), Sea::new(seed + 1000)]);
+        let sites = Sites([FakeCluster::new(seed), FakeCluster::new(seed + 1000)]);
         for (at, other) in [(0, "1"), (1, "0")] {
             sites.on(at, async |pool| {
                 pool::set_mode(&pool, PoolMode::Image).await.unwrap();
@@ -30,7 +30,7 @@ impl Sites {
         }
         sites
     }
-    pub fn on<T>(&self, at: usize, work: impl AsyncFnOnce(Pool<Sea>) -> T) -> T {
+    pub fn on<T>(&self, at: usize, work: impl AsyncFnOnce(Pool<FakeCluster>) -> T) -> T {
         self.0[at].run_beside(&self.0[1 - at], work(self.0[at].pool()))
     }
     /// `None` if the client died after so many changes at its site.
@@ -38,17 +38,17 @@ impl Sites {
         &mut self,
         at: usize,
         writes: u32,
-        work: impl AsyncFnOnce(Pool<Sea>, Pool<Sea>) -> T,
+        work: impl AsyncFnOnce(Pool<FakeCluster>, Pool<FakeCluster>) -> T,
     ) -> Option<T> {
-        let (sea, remote) = (self.0[at].clone(), self.0[1 - at].pool());
-        let end = sea.writes().saturating_add(writes);
+        let (cluster, remote) = (self.0[at].clone(), self.0[1 - at].pool());
+        let end = cluster.writes().saturating_add(writes);
         let death =
-            std::future::poll_fn(|_| if sea.writes() < end { Poll::Pending } else { Poll::Ready(()) });
+            std::future::poll_fn(|_| if cluster.writes() < end { Poll::Pending } else { Poll::Ready(()) });
         let done = self.on(at, async |local| within(death, work(local, remote)).await);
         self.0 = [0, 1].map(|at| self.0[at].after_a_crash());
         done
     }
-    pub fn image<T>(&self, at: usize, name: &str, work: impl AsyncFnOnce(&Image<Sea>) -> T) -> T {
+    pub fn image<T>(&self, at: usize, name: &str, work: impl AsyncFnOnce(&Image<FakeCluster>) -> T) -> T {
         self.on(at, async |pool| {
             let image = Image::open(&pool, name, &Open::default()).await.unwrap();
             let done = work(&image).await;
@@ -108,16 +108,16 @@ impl Sites {
         })
     }
     /// Makes the image `i` at site 0: a plain one, or a clone.
-    fn create(&self, dice: &mut Dice) {
-        let (stripe_unit, stripe_count) = *dice.pick(&[(0, 0), (4096, 3)]);
+    fn create(&self, rng: &mut Rng) {
+        let (stripe_unit, stripe_count) = *rng.pick(&[(0, 0), (4096, 3)]);
         let how = Create {
             order: 14,
-            features: *dice.pick(&[1, 5, 61]),
+            features: *rng.pick(&[1, 5, 61]),
             stripe_unit,
             stripe_count,
             data_pool: None,
         };
-        let name = *dice.pick(&["i", "parent"]);
+        let name = *rng.pick(&["i", "parent"]);
         self.on(0, async |pool| directory::create(&pool, name, SIZE, &how).await.unwrap());
         self.image(0, name, async |image| {
             image.write(20_000, vec![200; 200_000].into()).await.unwrap();
@@ -130,57 +130,59 @@ impl Sites {
         self.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
     }
     /// Changes the image in every way.
-    fn change(&self, at: usize, dice: &mut Dice) {
+    fn change(&self, at: usize, rng: &mut Rng) {
         self.image(at, "i", async |image| {
-            for _ in 0..dice.below(12) {
-                let (offset, name) = (dice.below(image.size()), format!("s{}", dice.below(4)));
-                let length = dice.below((image.size() - offset).min(50_000)) + 1;
+            for _ in 0..rng.below(12) {
+                let (offset, name) = (rng.below(image.size()), format!("s{}", rng.below(4)));
+                let length = rng.below((image.size() - offset).min(50_000)) + 1;
                 let snap = image.header().user_snap(&name).map(|snap| snap.info.id);
                 // Some of these are refused, for a name that is taken or a snapshot that is protected.
-                let _ = match (dice.below(16), snap) {
-                    (0..6, _) => image.write(offset, vec![dice.roll() as u8; length as usize].into()).await,
+                let _ = match (rng.below(16), snap) {
+                    (0..6, _) => {
+                        image.write(offset, vec![rng.next_u64() as u8; length as usize].into()).await
+                    }
                     (6..8, _) => image.write_zeroes(offset, length).await,
-                    (8..10, _) => image.resize(dice.range(1, SIZE), true, |_, _| ()).await,
+                    (8..10, _) => image.resize(rng.range(1, SIZE), true, |_, _| ()).await,
                     (10, _) => image.metadata_set("k", name.as_bytes()).await,
-                    (11, _) if dice.one_in(3) => image.flatten(|_, _| ()).await,
+                    (11, _) if rng.one_in(3) => image.flatten(|_, _| ()).await,
                     (_, Err(_)) => image.snap_create(&name).await,
                     (11 | 12, Ok(id)) => image.snap_remove(id).await,
-                    (13, Ok(id)) => image.snap_rename(id, &format!("s{}", dice.below(4))).await,
+                    (13, Ok(id)) => image.snap_rename(id, &format!("s{}", rng.below(4))).await,
                     (14, _) => image.snap_rollback(&name, |_, _| ()).await,
                     _ => image.snap_protect(&name).await.or(Ok::<(), Errno>(())),
                 };
             }
         });
     }
-    fn promote(&mut self, at: usize, force: bool, dice: &mut Dice) {
-        let promote = async |pool: Pool<Sea>, _| {
+    fn promote(&mut self, at: usize, force: bool, rng: &mut Rng) {
+        let promote = async |pool: Pool<FakeCluster>, _| {
             let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
             let promoted = image.mirror_promote(force).await;
             image.close().await.unwrap();
             promoted.map_err(|e| e.reason)
         };
         let promoted =
-            self.dying(at, dice.below(40) as u32, promote).or_else(|| self.dying(at, u32::MAX, promote));
+            self.dying(at, rng.below(40) as u32, promote).or_else(|| self.dying(at, u32::MAX, promote));
         assert!(matches!(promoted, Some(Ok(()) | Err(Some("the image is already primary")))), "{promoted:?}");
     }
 }
 
 fn play(seed: u64) {
-    let (mut sites, mut dice, mut primary) = (Sites::new(seed), Dice::stream(seed, 1), 0);
-    sites.create(&mut dice);
-    while sites.replay(1, dice.range(3, 80) as u32).is_none() && !dice.one_in(4) {}
+    let (mut sites, mut rng, mut primary) = (Sites::new(seed), Rng::stream(seed, 1), 0);
+    sites.create(&mut rng);
+    while sites.replay(1, rng.range(3, 80) as u32).is_none() && !rng.one_in(4) {}
     sites.settle(1);
     for _ in 0..6 {
         let (other, mut states) = (1 - primary, vec![sites.view(primary).0]);
-        for _ in 0..dice.range(1, 4) {
-            sites.change(primary, &mut dice);
+        for _ in 0..rng.range(1, 4) {
+            sites.change(primary, &mut rng);
             sites.image(primary, "i", async |image| image.mirror_snapshot().await.unwrap());
             states.push(sites.view(primary).0);
-            sites.replay(other, dice.below(50) as u32);
+            sites.replay(other, rng.below(50) as u32);
         }
-        match dice.below(4) {
+        match rng.below(4) {
             0 => {
-                sites.change(primary, &mut dice);
+                sites.change(primary, &mut rng);
                 sites.image(primary, "i", async |image| {
                     image.mirror_demote().await.unwrap();
                     assert_eq!(image.write(0, "x".into()).await, Err(Errno::EROFS));
@@ -188,11 +190,11 @@ fn play(seed: u64) {
                 let early = sites.image(other, "i", async |image| image.mirror_promote(false).await);
                 assert_eq!(early.map_err(Errno::from), Err(Errno::EBUSY));
                 sites.settle(other);
-                sites.promote(other, false, &mut dice);
+                sites.promote(other, false, &mut rng);
                 primary = other;
             }
             1 => {
-                sites.promote(other, true, &mut dice);
+                sites.promote(other, true, &mut rng);
                 assert!(
                     states.contains(&sites.view(other).0),
                     "a forced promotion gives a state that the image had"
@@ -205,7 +207,7 @@ fn play(seed: u64) {
                         && before == sites.view(primary)
                 );
                 sites.image(primary, "i", async |image| image.mirror_resync().await.unwrap());
-                sites.replay(primary, dice.below(50) as u32);
+                sites.replay(primary, rng.below(50) as u32);
                 primary = other;
             }
             _ => {}
@@ -240,7 +242,7 @@ fn a_removed_image_takes_its_copy_along_and_a_copy_is_not_removed_by_hand() {
         |sites: &Sites, at| sites.on(at, async |pool| directory::remove(&pool, "i", |_, _| ()).await);
     assert_eq!([remove(&sites, 1), remove(&sites, 0)], [Err(Errno::EROFS), Ok(())]);
     sites.settle(1);
-    assert!(sites.0.iter().flat_map(Sea::objects).all(|name| !name.contains('.')));
+    assert!(sites.0.iter().flat_map(FakeCluster::objects).all(|name| !name.contains('.')));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Each option that `rbd config` accepts has an effect, or the manual says that it is ignored.
 
+use crate::fake_cluster::FakeCluster;
 use crate::mirror::Sites;
-use crate::sea::Sea;
 use rbd_core::mirror::ImageMode;
 use rbd_core::{Create, Image, Open, Settings, directory, metadata, names, overrides, removal};
 use types::options::{self, Opt};
@@ -47,14 +47,15 @@ fn other_value(option: &Opt) -> &'static str {
 }
 
 /// Sets an option for the image `i`.
-fn set(sea: &Sea, level: Level, name: &str, value: &str) {
-    let pool = sea.pool();
+fn set(cluster: &FakeCluster, level: Level, name: &str, value: &str) {
+    let pool = cluster.pool();
     let object = match level {
-        Level::Global => return sea.set_option(name, value),
+        Level::Global => return cluster.set_option(name, value),
         Level::Pool => names::INFO.to_owned(),
-        Level::Image => names::header(&sea.run(directory::id_of(&pool, "i")).unwrap()),
+        Level::Image => names::header(&cluster.run(directory::id_of(&pool, "i")).unwrap()),
     };
-    sea.run(metadata::set(&pool, &object, &format!("{}{name}", overrides::PREFIX), value.as_bytes()))
+    cluster
+        .run(metadata::set(&pool, &object, &format!("{}{name}", overrides::PREFIX), value.as_bytes()))
         .unwrap();
 }
 
@@ -68,8 +69,8 @@ struct Observed {
     protection_of_copy: Option<u32>,
 }
 
-fn protection(sea: &Sea) -> Option<u32> {
-    let entry = sea.run(directory::trash(&sea.pool())).unwrap().into_values().next()?;
+fn protection(cluster: &FakeCluster) -> Option<u32> {
+    let entry = cluster.run(directory::trash(&cluster.pool())).unwrap().into_values().next()?;
     Some(entry.deferment_end_time.sec - entry.deletion_time.sec)
 }
 
@@ -78,8 +79,8 @@ fn observe(level: Level, changes: &[(&str, &str)]) -> Observed {
     sites.on(0, async |pool| directory::create(&pool, "i", 4096, &Create::default()).await.unwrap());
     sites.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
     sites.settle(1);
-    for sea in &sites.0 {
-        changes.iter().for_each(|(name, value)| set(sea, level, name, value));
+    for cluster in &sites.0 {
+        changes.iter().for_each(|(name, value)| set(cluster, level, name, value));
     }
 
     let (settings, mirror_snapshots) = sites.on(0, async |pool| {
@@ -87,9 +88,9 @@ fn observe(level: Level, changes: &[(&str, &str)]) -> Observed {
         for _ in 0..5 {
             image.mirror_snapshot().await.unwrap();
         }
-        let seen = (Settings::clone(&image.settings()), image.header().mirror_snaps().len());
+        let observed = (Settings::clone(&image.settings()), image.header().mirror_snaps().len());
         image.close().await.unwrap();
-        seen
+        observed
     });
     sites.on(0, async |pool| removal::remove(&pool, "i", |_, _| ()).await.unwrap());
     sites.settle(1);

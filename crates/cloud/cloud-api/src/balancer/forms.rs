@@ -17,7 +17,7 @@ fn unsupported(json: &Json, what: &str) -> Invalid {
 }
 
 /// The forms of enums that hosts know. Behind each stand the words that only Octavia has.
-macro_rules! words {
+macro_rules! string_enum {
     ($($type:ident $(| $absent:literal)*,)*) => {$(
         impl Wire for $type {
             type Value = $type;
@@ -47,7 +47,7 @@ macro_rules! words {
     )*};
 }
 
-words! {
+string_enum! {
     Protocol | "TERMINATED_HTTPS" | "SCTP" | "PROMETHEUS",
     MonitorType | "SCTP",
     RuleType | "SSL_CONN_HAS_CERT" | "SSL_VERIFY_RESULT" | "SSL_DN_FIELD",

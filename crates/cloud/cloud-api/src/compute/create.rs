@@ -153,13 +153,13 @@ pub enum Networks {
 type NetworkRequests = List<NetworkRequest, 1000>;
 
 /// From this version the field is required, and may be a word.
-const NETWORKS_BY_WORD: Minor = 37;
+const NETWORKS_BY_KEYWORD: Minor = 37;
 
 impl Wire for Networks {
     type Value = Networks;
     fn schema(minor: Minor) -> Json {
         match minor {
-            NETWORKS_BY_WORD.. => {
+            NETWORKS_BY_KEYWORD.. => {
                 json!({"anyOf": [NetworkRequests::schema(minor), {"enum": ["auto", "none"]}]})
             }
             _ => Option::<NetworkRequests>::schema(minor),
@@ -169,8 +169,8 @@ impl Wire for Networks {
 impl Parse for Networks {
     fn parse(json: &Json, minor: Minor) -> Result<Networks, Invalid> {
         match (json.as_str(), minor) {
-            (Some("auto"), NETWORKS_BY_WORD..) => Ok(Networks::Auto),
-            (Some("none"), NETWORKS_BY_WORD..) => Ok(Networks::None),
+            (Some("auto"), NETWORKS_BY_KEYWORD..) => Ok(Networks::Auto),
+            (Some("none"), NETWORKS_BY_KEYWORD..) => Ok(Networks::None),
             _ => {
                 let requests = NetworkRequests::parse(json, minor)?;
                 Ok(if requests.is_empty() { Networks::Auto } else { Networks::These(requests) })
@@ -178,7 +178,7 @@ impl Parse for Networks {
         }
     }
     fn absent(minor: Minor) -> Option<Networks> {
-        (minor < NETWORKS_BY_WORD).then_some(Networks::Auto)
+        (minor < NETWORKS_BY_KEYWORD).then_some(Networks::Auto)
     }
 }
 

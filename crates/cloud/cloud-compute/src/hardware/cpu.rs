@@ -11,7 +11,7 @@ use host_state::cpu::{
     is_cpu_name, is_vmx_detail,
 };
 use host_state::hardware::{CpuModel, Hardware};
-use host_state::{Facts, Told};
+use host_state::{AgentReport, Facts};
 use http_core::Fault;
 use levels::CloudLevel;
 use std::collections::{BTreeMap, BTreeSet};
@@ -139,12 +139,12 @@ pub fn follow_cloud_conf(state: &mut State, of_file: Option<&CpuChoice>) {
 }
 
 /// Stores what a host reports of its own processor, and of its guests'.
-pub fn hear(state: &mut State, host: &str, told: &Told) {
+pub fn handle_report(state: &mut State, host: &str, report: &AgentReport) {
     if state.level() < HostCpu::SINCE {
         return;
     }
     let all = &mut state.compute;
-    if let Some(mut reported) = told.processor.clone() {
+    if let Some(mut reported) = report.processor.clone() {
         // The names reach the operator's terminal and files.
         reported.models.retain(|name, _| is_cpu_name(name));
         if processor(all, host) != Some(&reported) {
@@ -155,11 +155,11 @@ pub fn hear(state: &mut State, host: &str, told: &Told) {
             }
         }
     }
-    for (server, features) in &told.guest_cpus {
-        let is_here = |s: &Server| s.ended.is_none() && s.host.as_deref() == Some(host);
+    for (server, features) in &report.guest_cpus {
+        let is_on_host = |s: &Server| s.ended.is_none() && s.host.as_deref() == Some(host);
         let features = Some(features.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
         let record = all.guest_record(server);
-        if all.servers.get(server).is_some_and(is_here) && record.cpu_features != features {
+        if all.servers.get(server).is_some_and(is_on_host) && record.cpu_features != features {
             all.guests.put(GuestRecord { cpu_features: features, ..record });
         }
     }

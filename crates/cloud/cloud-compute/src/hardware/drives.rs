@@ -1,7 +1,7 @@
 //! The buses and names of a server's disks, and those disks as its host gets them.
 
 use super::limits;
-use crate::others;
+use crate::other_services;
 use cloud_state::State;
 use cloud_state::compute::hardware::{Bus, Drive, Profile};
 use cloud_state::compute::{Disk, Plug, Server, Source};
@@ -89,7 +89,9 @@ pub fn check_drive(profile: &Profile, drive: Drive) -> Result<(), Fault> {
 fn check_access(state: &State, s: &Server, d: &Disk) -> Result<(), Fault> {
     let drive = drive(s, d);
     match (bus(&s.hardware.profile, drive), d.volume()) {
-        (bus @ (Bus::Ide | Bus::Sata), Some(id)) if !drive.cdrom && others::access(state, d).read_only => {
+        (bus @ (Bus::Ide | Bus::Sata), Some(id))
+            if !drive.cdrom && other_services::access(state, d).read_only =>
+        {
             Err(Fault::bad_request(format!(
                 "Volume {id} is read-only, which the bus {} cannot do.",
                 bus.word()
@@ -102,7 +104,7 @@ fn check_access(state: &State, s: &Server, d: &Disk) -> Result<(), Fault> {
 /// Refuses a volume that the server would not get as its records say.
 pub fn check_volume(state: &State, s: &Server, d: &Disk) -> Result<(), Fault> {
     check_access(state, s, d)?;
-    let access = others::access(state, d);
+    let access = other_services::access(state, d);
     match (limits::volume(&access.qos, access.gib).problems.first(), d.volume()) {
         (Some(problem), Some(id)) => {
             Err(Fault::bad_request(format!("The QoS specs of volume {id}: {problem}.")))
@@ -141,7 +143,7 @@ pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(
         if !fits(d) {
             d.target = free_target(state, &profile.machine, bus(profile, drive(s, d)), &taken)?;
             taken.insert(d.target.clone());
-            others::renamed(state, d);
+            other_services::renamed(state, d);
         }
     }
     s.disks = disks;
@@ -158,7 +160,7 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
             (name.clone(), None, storage.disks.secret_uuid.as_ref(), options)
         }
         Source::Volume { volume, .. } => {
-            let access = others::access(state, d);
+            let access = other_services::access(state, d);
             let (read_only, shared) = (access.read_only, access.shared);
             let limits = limits::volume(&access.qos, access.gib).limits;
             let options = DiskOptions { read_only, shared, limits, cache, ..Default::default() };
@@ -167,7 +169,7 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
         }
     };
     // A server whose volume has no backend is in error, and no host can open this name.
-    let at = others::location(state, d);
+    let at = other_services::location(state, d);
     let image = at.as_ref().map_or_else(|| format!("unscheduled/{id}"), ToString::to_string);
     // QEMU cannot resize what it may not write. The guest sees the new size at its next start.
     let bytes = d.grown.filter(|_| !options.read_only && !drive.cdrom);
@@ -175,8 +177,8 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
         id,
         image,
         source: at.and_then(|at| storage.source(&at.pool, secret_uuid)),
-        passphrase: others::passphrase(state, d),
-        copy: others::disk_copy(state, s, d),
+        passphrase: other_services::passphrase(state, d),
+        copy: other_services::disk_copy(state, s, d),
         target: d.target.clone(),
         bus: bus.word().into(),
         cdrom: drive.cdrom,

@@ -1,7 +1,7 @@
 //! [`HostSettings`]: the operator's commands about what compute hosts offer to servers.
 
 use super::cpu;
-use crate::place;
+use crate::scheduler;
 use cloud_state::State;
 use cloud_state::compute::{Host, Reserved};
 use host_state::cpu::{CpuChoice, CpuReport};
@@ -80,7 +80,7 @@ fn reserve(
         }
         state.compute.hosts.put(host.clone());
     }
-    let (room, used) = (place::room(&host), place::used(&state.compute, name));
-    let is_overcommitted = used.ram_mib > room.ram_mib || used.vcpus > room.vcpus;
+    let (capacity, used) = (scheduler::capacity(&host), scheduler::used(&state.compute, name));
+    let is_overcommitted = used.ram_mib > capacity.ram_mib || used.vcpus > capacity.vcpus;
     Ok(HostsReport::Reserved { reserved, is_overcommitted })
 }

@@ -6,9 +6,9 @@
 use super::settings::{Owner, Settings};
 use super::{drives, profile};
 use crate::mapping::Mapping;
-use crate::others;
+use crate::other_services;
 use cloud_state::compute::hardware::{Bus, Drive, Profile, Properties, Rescue};
-use cloud_state::compute::{Disk, DiskOrder, NewDisk, Plug, Server, Source, Step, TaskState};
+use cloud_state::compute::{Disk, DiskJob, NewDisk, Plug, Server, Source, Step, TaskState};
 use cloud_state::{Ctx, State};
 use host_state::Power;
 use host_state::hardware::{Firmware, Hardware};
@@ -56,7 +56,7 @@ fn take_image(s: &mut Server, image: &Properties) -> Result<(), Fault> {
 fn insert_iso(s: &mut Server, steps: &mut Steps, image_bytes: u64, bus: Option<Bus>) {
     let name = iso_name(s);
     for (_, step) in steps {
-        if let Step::Disks(DiskOrder::Make(disks)) = step
+        if let Step::Disks(DiskJob::Make(disks)) = step
             && let Some(root) = disks.iter_mut().find(|d| d.from.is_some())
         {
             let iso = NewDisk { name: name.clone(), bytes: image_bytes, ..root.clone() };
@@ -85,8 +85,8 @@ pub fn create(
     }
     profile::check_flavor(&s.size.specs)?;
     let (image, bytes) = match (&s.image, s.disks.first().and_then(Disk::volume)) {
-        (_, Some(volume)) => (others::volume_image(state, volume), 0),
-        (Some(id), None) => others::boot_image(ctx, state, id)?,
+        (_, Some(volume)) => (other_services::volume_image(state, volume), 0),
+        (Some(id), None) => other_services::boot_image(ctx, state, id)?,
         (None, None) => (Properties::new(), 0),
     };
     take_image(s, &image)?;
@@ -141,7 +141,7 @@ pub fn rebuild(
     if state.level() < CloudLevel::V2 {
         return Ok(());
     }
-    let (image, bytes) = others::boot_image(ctx, state, id)?;
+    let (image, bytes) = other_services::boot_image(ctx, state, id)?;
     let (task_state, iso) = (steps[0].0, iso_name(s));
     let old_iso = s.hardware.drives.remove(&iso);
     s.disks.retain(|d| d.id != iso);
@@ -152,7 +152,7 @@ pub fn rebuild(
     } else if is_iso(&image) {
         insert_iso(s, steps, bytes, old_iso.and_then(|drive| drive.bus));
     } else if old_iso.is_some() {
-        steps.insert(1, (task_state, Step::Disks(DiskOrder::Remove(vec![iso]))));
+        steps.insert(1, (task_state, Step::Disks(DiskJob::Remove(vec![iso]))));
     }
     // The old system's boot entries and keys go with the domain.
     if has_uefi(&s.hardware.profile.machine) {
@@ -194,7 +194,7 @@ pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str
                 s.hardware.drives.contains_key(&iso_name(s)),
             )
         } else {
-            let (image, _) = others::boot_image(ctx, state, id)?;
+            let (image, _) = other_services::boot_image(ctx, state, id)?;
             Owner::Image.check(&image)?;
             let is_cd = is_iso(&image);
             (profile_of(state, &image, s)?, image, is_cd)

@@ -4,7 +4,7 @@ mod scene;
 
 pub use scene::{Scene, of_admin, of_member};
 
-use crate::wire::{Asked, Edge, Told};
+use crate::wire::{Edge, ForwardedRequest, ForwardedResponse};
 use bytes::Bytes;
 use cloud_state::identity::{Scope, Token};
 use http_core::{Answer, Method, Request};
@@ -43,7 +43,7 @@ pub fn fuzz_request(data: &[u8]) {
     let mut scene = Scene::default();
     for line in String::from_utf8_lossy(data).lines().take(3) {
         for user in ["member", "admin"] {
-            let answer = scene.ask(user, line);
+            let answer = scene.call(user, line);
             let status = answer.status;
             // Neutron answers so when no VLAN is free.
             let is_exhausted =
@@ -86,32 +86,35 @@ pub fn request_samples() -> Vec<Vec<u8>> {
 /// Messages between members.
 pub fn fuzz_wire(data: &[u8]) {
     let bytes = Bytes::copy_from_slice(data);
-    if let Ok(asked) = denc::from_bytes_exact::<Asked>(&bytes) {
-        let again = denc::to_bytes(&asked, denc::Features::ALL);
-        assert_eq!(denc::from_bytes_exact::<Asked>(&again).expect("what was encoded decodes"), asked);
+    if let Ok(request) = denc::from_bytes_exact::<ForwardedRequest>(&bytes) {
+        let again = denc::to_bytes(&request, denc::Features::ALL);
+        assert_eq!(
+            denc::from_bytes_exact::<ForwardedRequest>(&again).expect("what was encoded decodes"),
+            request
+        );
         let mut c = cloud();
         c.handle(NOW, Event::Opened(1 << 62, Edge));
-        c.handle(NOW, Event::Message(1 << 62, replica::message(&asked)));
+        c.handle(NOW, Event::Message(1 << 62, replica::message(&request)));
     }
-    let _ = denc::from_bytes_exact::<Told>(&bytes);
+    let _ = denc::from_bytes_exact::<ForwardedResponse>(&bytes);
 }
 
 /// Samples for [`fuzz_wire`].
 pub fn wire_samples() -> Vec<Vec<u8>> {
-    let asked = Asked(Request::new(Method::Post, "/v3/auth/tokens"));
-    let told = Told(Answer::empty(204).with("a", "b"));
+    let request = ForwardedRequest(Request::new(Method::Post, "/v3/auth/tokens"));
+    let response = ForwardedResponse(Answer::empty(204).with("a", "b"));
     vec![
-        denc::to_bytes(&asked, denc::Features::ALL).to_vec(),
-        denc::to_bytes(&told, denc::Features::ALL).to_vec(),
+        denc::to_bytes(&request, denc::Features::ALL).to_vec(),
+        denc::to_bytes(&response, denc::Features::ALL).to_vec(),
     ]
 }
 
 /// Work on certificates where there is no randomness: each is a text, and the operator's is refused.
-pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::Done {
+pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::WorkResult {
     use tls_core::work::{Output, Work};
     let named =
         |name: &str| tls_core::Identity { chain: format!("{name} chain"), key: format!("{name} key") };
-    crate::Done::Tls(match work {
+    crate::WorkResult::Tls(match work {
         Work::CreateCas => {
             let fingerprint = tls_core::Fingerprint::of(b"api chain");
             Ok(Output::Cas(tls_core::Authorities {

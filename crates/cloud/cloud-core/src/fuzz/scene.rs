@@ -4,16 +4,16 @@
 //! A request is a line: `METHOD[@minor version] path [body]`. In it `$name` is the id of a thing of the
 //! first project or of the administrator, and `^name` that of the same thing of the second project.
 
-use crate::compute::DiskOrder;
-use crate::identity::First;
+use crate::compute::DiskJob;
+use crate::identity::BootstrapOptions;
 use crate::image::{self, Content, Flow};
-use crate::jobs::{Order, Outcome, Turn};
+use crate::jobs::{JobOutcome, JobSpec, JobTransition};
 use crate::machine::{Cloud, CloudEffect, CloudEvent};
 use crate::service::SERVICES;
 use crate::volume;
 use cloud_state::service::May;
-use cloud_state::{Ceph, Done, Options, State, Work};
-use host_state::{BalancerReport, Seen, Told, Wanted};
+use cloud_state::{Ceph, Options, State, Work, WorkResult};
+use host_state::{AgentReport, BalancerReport, DesiredHostState, ObservedServer};
 use http_core::{Answer, Found, Method, Request, find};
 use replica::{Batch, Effect, Event, Machine, QuorumInfo, Stored};
 use serde_json::{Value, json};
@@ -42,7 +42,8 @@ pub(super) fn cloud() -> Cloud {
 }
 
 fn first_keys() -> Stored {
-    let first = First { now: NOW, dice: [5; 32], password: "p".into(), region: "RegionOne".into() };
+    let first =
+        BootstrapOptions { now: NOW, random: [5; 32], password: "p".into(), region: "RegionOne".into() };
     Cloud::first(&[1; 32], &first)
 }
 
@@ -96,7 +97,7 @@ pub struct Scene {
     /// The host makes each wish true at once.
     pub has_agent: bool,
     /// The orders for servers' disks that were carried out.
-    pub disk_orders: Vec<DiskOrder>,
+    pub disk_jobs: Vec<DiskJob>,
     /// What the inspector says of each upload.
     pub refusal: Option<String>,
     count: u64,
@@ -117,7 +118,7 @@ impl Default for Scene {
             keys: None,
             names: FURNISHED.1.clone(),
             has_agent: true,
-            disk_orders: Vec::new(),
+            disk_jobs: Vec::new(),
             refusal: None,
             count: FURNISHED.2,
         }
@@ -160,7 +161,7 @@ impl Scene {
             keys: Some(keys),
             names: BTreeMap::new(),
             has_agent: false,
-            disk_orders: Vec::new(),
+            disk_jobs: Vec::new(),
             refusal: None,
             count: 0,
         };
@@ -214,7 +215,7 @@ impl Scene {
         let identity = json!({"methods": ["password"], "password": password});
         let scope = json!({"project": {"name": project, "domain": domain}});
         let body = json!({"auth": {"identity": identity, "scope": scope}});
-        let answer = self.ask("nobody", &format!("POST /identity/v3/auth/tokens {body}"));
+        let answer = self.call("nobody", &format!("POST /identity/v3/auth/tokens {body}"));
         self.names.insert(user.into(), answer.header("x-subject-token").expect("a token").into());
     }
 
@@ -222,16 +223,16 @@ impl Scene {
     fn play(&mut self, user: &str, script: &str, signs: &str) {
         for line in lines(script) {
             let (line, name) = line.split_once(" => ").unwrap_or((line, ""));
-            let answer = self.ask(user, line);
+            let answer = self.call(user, line);
             assert!(answer.status < 300, "{line}: {}", String::from_utf8_lossy(&answer.body));
             if name.is_empty() {
                 continue;
             }
             let whole = answer.value();
             let inner = whole.as_object().into_iter().flatten().map(|(_, v)| v.get(0).unwrap_or(v));
-            let things: Vec<&Value> = [&whole].into_iter().chain(inner).collect();
+            let resources: Vec<&Value> = [&whole].into_iter().chain(inner).collect();
             for (name, key) in [(name, "id"), ("secret", "secret"), ("auth_key", "auth_key")] {
-                let Some(id) = things.iter().find_map(|t| t.get(key)) else { continue };
+                let Some(id) = resources.iter().find_map(|t| t.get(key)) else { continue };
                 let id = id.as_str().map_or_else(|| id.to_string(), str::to_owned);
                 self.names.extend(signs.chars().map(|sign| (format!("{sign}{name}"), id.clone())));
             }
@@ -260,12 +261,12 @@ impl Scene {
             for route in guarded.filter(|r| !written.contains(&(r.method, r.path))) {
                 let mut path = vec![service.prefix.to_owned()];
                 for part in route.path.split('/').skip(1) {
-                    let thing = format!("${}", path[path.len() - 1]);
+                    let resource = format!("${}", path[path.len() - 1]);
                     path.push(match part {
                         "{project_id}" | "{target_id}" => "$project".into(),
                         "{kind}" => "networks".into(),
                         _ if !part.starts_with('{') => part.into(),
-                        _ if self.names.contains_key(&thing) => thing,
+                        _ if self.names.contains_key(&resource) => resource,
                         _ => "k".into(),
                     });
                 }
@@ -277,11 +278,11 @@ impl Scene {
 
     /// Asks as `admin`, `member` or `reader` of the first project, as `stranger` of the second, or as
     /// `nobody`. All work that follows is done. A request that waits for news is answered 304.
-    pub fn ask(&mut self, user: &str, line: &str) -> Answer {
-        self.ask_with(user, line, &[])
+    pub fn call(&mut self, user: &str, line: &str) -> Answer {
+        self.request_with(user, line, &[])
     }
     /// The same with further headers.
-    pub fn ask_with(&mut self, user: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
+    pub fn request_with(&mut self, user: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
         let mut request = self.request(user, line);
         request.headers.extend(headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         let is_read = request.method == Method::Get;
@@ -290,7 +291,7 @@ impl Scene {
             self.answer(Flow::ended(&ticket, &Ok(Content { refusal: self.refusal.clone(), ..content() })));
         }
         if answer.status < 300 && !is_read && self.has_agent {
-            self.obey();
+            self.run_agent();
         }
         answer
     }
@@ -333,20 +334,20 @@ impl Scene {
     }
 
     /// The host says that all is as it is wished.
-    fn obey(&mut self) {
+    fn run_agent(&mut self) {
         let answer = self.answer(self.request("admin", "GET /compute/agents/node/state"));
-        let Ok(wanted) = serde_json::from_slice::<Wanted>(&answer.body) else { return };
-        let servers = wanted.servers.iter().map(Seen::as_desired).collect();
+        let Ok(desired) = serde_json::from_slice::<DesiredHostState>(&answer.body) else { return };
+        let servers = desired.servers.iter().map(ObservedServer::as_desired).collect();
         let balancers =
-            wanted.network.balancers.iter().map(|b| (b.id.clone(), BalancerReport::as_desired(b)));
-        let told = json!(Told { servers, balancers: balancers.collect(), ..Told::default() });
-        self.answer(self.request("admin", &format!("POST /compute/agents/node/told {told}")));
+            desired.network.balancers.iter().map(|b| (b.id.clone(), BalancerReport::as_desired(b)));
+        let report = json!(AgentReport { servers, balancers: balancers.collect(), ..AgentReport::default() });
+        self.answer(self.request("admin", &format!("POST /compute/agents/node/told {report}")));
     }
 
     /// Every password is right, and every order works.
     fn answer(&mut self, mut request: Request) -> Answer {
         self.count += 1;
-        request.dice[..8].copy_from_slice(&self.count.to_le_bytes());
+        request.random[..8].copy_from_slice(&self.count.to_le_bytes());
         let now = NOW + Duration::from_millis(self.count);
         let mut events = VecDeque::from([Event::Own(CloudEvent::Request(self.count, request))]);
         let mut answer = Answer::empty(304);
@@ -363,13 +364,13 @@ impl Scene {
                     Effect::Own(CloudEffect::Answer(number, a)) if number == self.count => answer = a,
                     Effect::Own(CloudEffect::Work(number, work)) => {
                         let done = match work {
-                            Work::Hash { .. } => Done::Hash("h".into()),
-                            Work::Check { .. } => Done::Check(true),
-                            Work::OpenId(..) => Done::OpenId(Ok(None)),
-                            Work::Directory(_) => Done::Inventory(Ok(Vec::new())),
+                            Work::Hash { .. } => WorkResult::Hash("h".into()),
+                            Work::Check { .. } => WorkResult::Check(true),
+                            Work::OpenId(..) => WorkResult::OpenId(Ok(None)),
+                            Work::Directory(_) => WorkResult::Inventory(Ok(Vec::new())),
                             Work::Inventory { only, .. } => {
                                 let (name, snapshots) = (only.unwrap_or_default(), vec![("s".into(), 1)]);
-                                Done::Inventory(Ok(vec![volume::FoundImage {
+                                WorkResult::Inventory(Ok(vec![volume::FoundImage {
                                     name,
                                     snapshots,
                                     ..Default::default()
@@ -379,27 +380,27 @@ impl Scene {
                         };
                         events.push_back(Event::Own(CloudEvent::Done(number, done)));
                     }
-                    Effect::Own(CloudEffect::Job(Turn::Begin(number, order))) => {
-                        let outcome = match order {
-                            Order::Volume(volume::Order::Sweep) => continue,
-                            Order::Image(image::Order::Disk { needs_checksums: false, .. }) => {
-                                Outcome::Stored(Content {
+                    Effect::Own(CloudEffect::Job(JobTransition::Begin(number, spec))) => {
+                        let outcome = match spec {
+                            JobSpec::Volume(volume::VolumeJob::Sweep) => continue,
+                            JobSpec::Image(image::ImageJob::Disk { needs_checksums: false, .. }) => {
+                                JobOutcome::Stored(Content {
                                     checksum: String::new(),
                                     sha512: String::new(),
                                     ..content()
                                 })
                             }
-                            Order::Image(
-                                image::Order::Copy { .. }
-                                | image::Order::Disk { .. }
-                                | image::Order::Empty { .. }
-                                | image::Order::Download { .. },
-                            ) => Outcome::Stored(content()),
-                            Order::Disks(order) => {
-                                self.disk_orders.push(order);
-                                Outcome::Done
+                            JobSpec::Image(
+                                image::ImageJob::Copy { .. }
+                                | image::ImageJob::Disk { .. }
+                                | image::ImageJob::Empty { .. }
+                                | image::ImageJob::Download { .. },
+                            ) => JobOutcome::Stored(content()),
+                            JobSpec::Disks(spec) => {
+                                self.disk_jobs.push(spec);
+                                JobOutcome::Done
                             }
-                            _ => Outcome::Done,
+                            _ => JobOutcome::Done,
                         };
                         events.push_back(Event::Own(CloudEvent::JobDone(number, outcome)));
                     }

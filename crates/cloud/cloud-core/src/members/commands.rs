@@ -100,7 +100,7 @@ impl Command {
     /// The request for it, with its random bytes.
     pub fn request(&self, random: [u8; 32]) -> Request {
         let (port_of, body) = (SERVICE.kind.to_owned(), json!(self).to_string().into());
-        Request { dice: random, port_of, body, ..Request::new(Method::Post, "/") }
+        Request { random, port_of, body, ..Request::new(Method::Post, "/") }
     }
 }
 
@@ -115,7 +115,7 @@ impl Response {
 
 fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
-    let (view, has_tables) = (&ctx.here.members, state.level() >= CloudLevel::V2);
+    let (view, has_tables) = (&ctx.local.members, state.level() >= CloudLevel::V2);
     let (mut stale_clients, mut drain, mut warnings) = (Vec::new(), None, Vec::new());
     let mut hosts = None;
     match command {
@@ -123,7 +123,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             if state.image.images.by(ImagesBy::Ticket(&ticket)).next().is_none() {
                 return Err(Fault::new(410, "The image was deleted, or its upload was given up.").into());
             }
-            view.hear_upload(ctx.now, &ticket);
+            view.record_upload(ctx.now, &ticket);
         }
         Command::Finalize => drop(cloud_compute::finalize(ctx, state)?),
         Command::Drain { host, since } => drain = Some(cloud_compute::drain(ctx, state, &host, since)?),

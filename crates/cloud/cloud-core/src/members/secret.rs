@@ -24,20 +24,20 @@ pub(super) fn check_settled(tables: &Tables) -> Result<(), Fault> {
 pub(super) fn begin(ctx: &Ctx<'_>, state: &mut State, ends_sessions: bool) -> Result<(), Fault> {
     state.check_level(CloudLevel::V3, "a new secret")?;
     if check_settled(&state.members).is_ok() {
-        let is_up = |name: &String| ctx.here.members.in_quorum.contains(name);
+        let is_up = |name: &String| ctx.local.members.in_quorum.contains(name);
         if let Some(absent) = state.members.members.iter().find(|member| !is_up(&member.name)) {
             return Err(Fault::conflict(format!("{} is not up: start it, or remove it.", absent.name)));
         }
         let (now, keys) = (micros(ctx.now), &mut state.identity.keys);
         let token_key = keys.iter().last().map_or(1, |key| key.number + 1);
         keys.put(Key { number: token_key, secret: ctx.random(), since: now });
-        let secrets = state.members.replacement().map_or(&ctx.here.secrets, |last| &last.secrets);
+        let secrets = state.members.replacement().map_or(&ctx.local.secrets, |last| &last.secrets);
         state.members.replacement.put(Replacement {
             secrets: secrets.with(ctx.random()),
             ready: BTreeSet::new(),
             walk: Default::default(),
             token_key,
-            tokens_until: now + KEY_SETTLES_US + ctx.here.options.expiration * 1_000_000,
+            tokens_until: now + KEY_SETTLES_US + ctx.local.options.expiration * 1_000_000,
         });
     }
     if ends_sessions {
@@ -53,7 +53,7 @@ fn drop_token_keys(state: &mut State, is_due: impl Fn(&Replacement) -> bool) {
 }
 
 /// The former keys for tokens go with their last token.
-pub(crate) fn keep_house(state: &mut State, now: Utime) {
+pub(crate) fn housekeeping(state: &mut State, now: Utime) {
     drop_token_keys(state, |last| last.tokens_until <= micros(now));
 }
 

@@ -41,12 +41,12 @@ fn an_absent_family_answers_all_methods_at_all_depths() {
 fn volume_paths_need_no_project() {
     let without = |line: &str| line.replace("/volume/v3/$project/", "/volume/v3/");
     for line in crate::routes::all().iter().filter(|line| line.contains("/volume/v3/$project/")) {
-        let [with, without] = [line, &without(line)].map(|line| Scene::default().ask("member", line).status);
+        let [with, without] = [line, &without(line)].map(|line| Scene::default().call("member", line).status);
         assert_eq!(with, without, "{line}");
     }
     expect("member", ["GET /volume/v3/consistencygroups"], |status| status == 501);
     expect("stranger", ["GET /volume/v3/volumes/$volumes"], |status| status == 404);
     let [filler, other] = ["-", "^project"]
-        .map(|id| Scene::default().ask("member", &format!("GET /volume/v3/{id}/volumes")).status);
+        .map(|id| Scene::default().call("member", &format!("GET /volume/v3/{id}/volumes")).status);
     assert!(filler == other && other >= 400, "{filler}, {other}");
 }

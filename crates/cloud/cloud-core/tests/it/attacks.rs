@@ -126,9 +126,9 @@ fn a_header_is_no_identity() {
         ("x-user-id", "admin"),
     ];
     let request = w.request(Get, "/v3/users", &headers, &Value::Null);
-    assert_eq!(w.ask(0, request).unwrap().status, 403);
+    assert_eq!(w.send(0, request).unwrap().status, 403);
     let request = w.request(Get, "/v3/users", &headers[1..], &Value::Null);
-    assert_eq!(w.ask(0, request).unwrap().status, 401);
+    assert_eq!(w.send(0, request).unwrap().status, 401);
 }
 
 #[test]
@@ -170,9 +170,9 @@ fn an_access_rule_confines_a_credential_here_and_at_services_that_do_not_know_it
         ("openstack-identity-access-rules", "1"),
     ];
     let request = w.request(Get, "/v3/auth/tokens", &headers[..2], &Value::Null);
-    assert_eq!(w.ask(0, request).unwrap().status, 404);
+    assert_eq!(w.send(0, request).unwrap().status, 404);
     let request = w.request(Get, "/v3/auth/tokens", &headers, &Value::Null);
-    assert_eq!(w.ask(0, request).unwrap().status, 200);
+    assert_eq!(w.send(0, request).unwrap().status, 200);
 }
 
 /// No answer and no record in the log has a password or its hash.
@@ -213,22 +213,22 @@ fn a_volume_on_its_way_to_a_server_is_not_free() {
     s.has_agent = false;
     let body = json!({"volumeAttachment": {"volumeId": "$volumes"}});
     let attach = format!("POST /compute/v2.1/servers/$servers/os-volume_attachments {body}");
-    assert_eq!(s.ask("member", &attach).status, 200);
+    assert_eq!(s.call("member", &attach).status, 200);
     for body in [json!({"os-unreserve": null}), json!({"os-attach": {"host_name": "h"}})] {
-        let answer = s.ask("member", &format!("POST /volume/v3/$project/volumes/$volumes/action {body}"));
+        let answer = s.call("member", &format!("POST /volume/v3/$project/volumes/$volumes/action {body}"));
         assert_eq!(answer.status, 409, "{body}");
     }
-    assert_eq!(s.ask("member", &attach).status, 400);
+    assert_eq!(s.call("member", &attach).status, 400);
 }
 
 /// OSSN-0065 and -0090: users gave an image another place, and so other bytes under the same checksum.
 #[test]
 fn nobody_changes_the_place_or_the_bytes_of_an_image() {
-    let place = json!({"url": "rbd://f/images/^images/snap", "metadata": {}});
-    let mut lines = vec![format!("POST /image/v2/images {}", json!({"locations": [place]}))];
+    let location = json!({"url": "rbd://f/images/^images/snap", "metadata": {}});
+    let mut lines = vec![format!("POST /image/v2/images {}", json!({"locations": [location]}))];
     for image in ["$images", "$queued"] {
         for path in ["/locations", "/locations/-", "/direct_url", "/checksum", "/os_hash_value", "/status"] {
-            let patch = |op| json!([{"op": op, "path": path, "value": place}]);
+            let patch = |op| json!([{"op": op, "path": path, "value": location}]);
             lines.extend(
                 ["add", "replace", "remove"]
                     .map(|op| format!("PATCH /image/v2/images/{image} {}", patch(op))),
@@ -257,7 +257,7 @@ fn a_connection_names_its_secret_and_has_no_key() {
     let mut s = Scene::default();
     let old = r#"POST /volume/v3/$project/volumes/$volumes/action {"os-initialize_connection":{}}"#;
     for line in [old, "GET /volume/v3/$project/attachments/$kept"] {
-        let text = s.ask("member", line).value().to_string();
+        let text = s.call("member", line).value().to_string();
         assert!(text.contains("secret_uuid") && !text.contains("key"), "{text}");
     }
 }
@@ -311,7 +311,7 @@ fn an_administrators_lock_holds_against_the_owner() {
         ("member", "DELETE", "", 204),
     ] {
         let line = format!("{method} /compute/v2.1/servers/$servers{rest}");
-        assert_eq!(s.ask(who, &line).status, status, "{who}: {line}");
+        assert_eq!(s.call(who, &line).status, status, "{who}: {line}");
     }
 }
 
@@ -329,6 +329,6 @@ fn an_attachment_cannot_name_the_server_of_another_project() {
                 json!({"os-attach": {"instance_uuid": server}})
             ),
         ];
-        assert_eq!(lines.map(|line| Scene::default().ask("member", &line).status), statuses, "{server}");
+        assert_eq!(lines.map(|line| Scene::default().call("member", &line).status), statuses, "{server}");
     }
 }

@@ -4,7 +4,7 @@ use crate::members::{refused, run};
 use crate::store::Store;
 use crate::volumes::{Client, world};
 use crate::world::World;
-use cloud_core::jobs::{Outcome, Turn};
+use cloud_core::jobs::{JobOutcome, JobTransition};
 use cloud_core::members::Command;
 use cloud_core::storage::{Account, Backend, Capacity, CephPool, Cluster, Health, Owner, Storage};
 use cloud_core::volume::settings::{Change, Update};
@@ -168,10 +168,10 @@ fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
     c.ok(&mut w, Post, &action, json!({"os-volume_upload_image": {"image_name": "i"}}));
     // The copy never ends by itself.
     let (member, turn) = w.turns.pop().unwrap();
-    let Turn::Begin(number, _) = turn else { panic!("{turn:?}") };
+    let JobTransition::Begin(number, _) = turn else { panic!("{turn:?}") };
     admin(&mut w, Post, &action, json!({"os-force_delete": {}}));
     s.settle(&mut w);
-    w.event(member, Event::Own(CloudEvent::JobDone(number, Outcome::Done)));
+    w.event(member, Event::Own(CloudEvent::JobDone(number, JobOutcome::Done)));
     s.settle(&mut w);
     assert!(w.members[0].state().image.images.is_empty());
 }

@@ -3,21 +3,21 @@
 use cloud_core::fuzz::Scene;
 use serde_json::{Value, json};
 
-fn ask(s: &mut Scene, method: &str, path: &str, body: Value) -> (u16, Value) {
-    let answer = s.ask("member", &format!("{method} /load-balancer/v2/lbaas/{path} {body}"));
+fn request(s: &mut Scene, method: &str, path: &str, body: Value) -> (u16, Value) {
+    let answer = s.call("member", &format!("{method} /load-balancer/v2/lbaas/{path} {body}"));
     (answer.status, answer.value())
 }
 
 fn get(s: &mut Scene, path: &str) -> Value {
-    let body = s.ask("member", &format!("GET /load-balancer/v2/lbaas/{path}")).value();
+    let body = s.call("member", &format!("GET /load-balancer/v2/lbaas/{path}")).value();
     body.as_object().unwrap().values().next().unwrap().clone()
 }
 
 fn report(s: &mut Scene, mut report: Value) {
     report["revision"] =
         s.state().balancer.placements.get(&s.names["$loadbalancers"]).unwrap().revision.into();
-    let told = json!({"balancers": {"$loadbalancers": report}});
-    assert_eq!(s.ask("admin", &format!("POST /compute/agents/node/told {told}")).status, 204);
+    let body = json!({"balancers": {"$loadbalancers": report}});
+    assert_eq!(s.call("admin", &format!("POST /compute/agents/node/told {body}")).status, 204);
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn a_refusal_names_its_cause() {
     let rule = |key: &str, value: &str| json!({"rule": {"type": "HEADER", "compare_type": "REGEX", "key": key, "value": value}});
     let listener = |protocol: &str, port: u16| json!({"listener": {"loadbalancer_id": "$loadbalancers", "protocol": protocol, "protocol_port": port, "default_pool_id": "$pools"}});
     let (members, rules) = ("pools/$pools/members", "l7policies/$l7policies/rules");
-    for (path, body, status, word) in [
+    for (path, body, status, expected_text) in [
         (members, member("169.254.169.254"), 400, "member's address"),
         (members, member("127.0.0.1"), 400, "member's address"),
         (members, member("10.1.0.9"), 409, "already using"),
@@ -45,12 +45,12 @@ fn a_refusal_names_its_cause() {
             "flavor_id",
         ),
     ] {
-        let (is, fault) = ask(&mut Scene::default(), "POST", path, body.clone());
-        let is_named = fault["faultstring"].as_str().is_some_and(|text| text.contains(word));
+        let (is, fault) = request(&mut Scene::default(), "POST", path, body.clone());
+        let is_named = fault["faultstring"].as_str().is_some_and(|text| text.contains(expected_text));
         assert!(is == status && is_named, "{body}: {is} {fault}");
     }
     let new = json!({"loadbalancer": {"vip_subnet_id": "$subnets"}});
-    let (status, fault) = ask(&mut Scene::at_first_level(), "POST", "loadbalancers", new);
+    let (status, fault) = request(&mut Scene::at_first_level(), "POST", "loadbalancers", new);
     assert!(status == 409 && fault.to_string().contains("format level 3"), "{fault}");
 }
 
@@ -63,16 +63,16 @@ fn its_ports_are_its_own_and_follow_its_members() {
     );
     let changes = [json!({"name": "n"}), json!({"device_owner": "x"}), json!({"fixed_ips": []})];
     assert_eq!(
-        changes.map(|new| s.ask("member", &format!("PUT {port} {}", json!({"port": new}))).status),
+        changes.map(|new| s.call("member", &format!("PUT {port} {}", json!({"port": new}))).status),
         [200, 409, 409]
     );
-    assert_eq!(s.ask("member", &format!("DELETE {port}")).status, 409);
+    assert_eq!(s.call("member", &format!("DELETE {port}")).status, 409);
     for (members, count) in [
         (json!([{"address": "10.2.0.9", "protocol_port": 1, "subnet_id": "$spare-subnet"}]), 2),
         (json!([]), 1),
     ] {
-        assert_eq!(ask(&mut s, "PUT", "pools/$pools/members", json!({"members": members})).0, 202);
-        let ports = s.ask("member", "GET /network/v2.0/ports?device_id=$loadbalancers").value();
+        assert_eq!(request(&mut s, "PUT", "pools/$pools/members", json!({"members": members})).0, 202);
+        let ports = s.call("member", "GET /network/v2.0/ports?device_id=$loadbalancers").value();
         assert_eq!(ports["ports"].as_array().unwrap().len(), count);
     }
 }
@@ -88,7 +88,7 @@ fn statuses_and_statistics_follow_the_hosts_reports() {
             format!("{} {}", item["provisioning_status"], item["operating_status"]).replace('"', "")
         })
     };
-    ask(&mut s, "PUT", "pools/$pools", json!({"pool": {"name": "n"}}));
+    request(&mut s, "PUT", "pools/$pools", json!({"pool": {"name": "n"}}));
     assert_eq!(statuses(&mut s), ["PENDING_UPDATE ONLINE", "PENDING_UPDATE ONLINE", "ACTIVE OFFLINE"]);
     report(&mut s, json!({"fault": "Why.", "health": {"$lb-member": true}, "stats": {}}));
     assert_eq!(statuses(&mut s), ["ERROR ONLINE", "ERROR ONLINE", "ACTIVE ONLINE"]);
@@ -109,7 +109,7 @@ fn a_change_reads_no_other_balancer() {
     let mut cost = |more: usize| {
         for _ in 0..more {
             assert_eq!(
-                ask(
+                request(
                     &mut s,
                     "POST",
                     "loadbalancers",
@@ -120,7 +120,7 @@ fn a_change_reads_no_other_balancer() {
             );
         }
         let before = s.state().balancer.visits();
-        ask(&mut s, "PUT", "pools/$pools/members/$lb-member", json!({"member": {"weight": more}}));
+        request(&mut s, "PUT", "pools/$pools/members/$lb-member", json!({"member": {"weight": more}}));
         s.state().balancer.visits() - before
     };
     assert_eq!(cost(2), cost(30));
@@ -134,19 +134,20 @@ fn its_port_takes_groups_and_one_that_is_brought_keeps_them() {
     let own = format!("/network/v2.0/ports/{}", own.as_str().unwrap());
     // The second round finds the port as release 0.4 has made it.
     for _ in 0..2 {
-        let changed = s.ask("member", &format!("PUT {own} {}", json!({"port": {"security_groups": groups}})));
+        let changed =
+            s.call("member", &format!("PUT {own} {}", json!({"port": {"security_groups": groups}})));
         assert_eq!(changed.value()["port"]["security_groups"], groups);
         let bare = json!({"port": {"security_groups": [], "port_security_enabled": false}});
-        assert_eq!(s.ask("member", &format!("PUT {own} {bare}")).status, 200);
+        assert_eq!(s.call("member", &format!("PUT {own} {bare}")).status, 200);
     }
 
     let new = json!({"port": {"network_id": "$networks", "security_groups": groups}});
-    let brought = s.ask("member", &format!("POST /network/v2.0/ports {new}")).value()["port"]["id"].take();
+    let brought = s.call("member", &format!("POST /network/v2.0/ports {new}")).value()["port"]["id"].take();
     assert_eq!(
-        ask(&mut s, "POST", "loadbalancers", json!({"loadbalancer": {"vip_port_id": brought}})).0,
+        request(&mut s, "POST", "loadbalancers", json!({"loadbalancer": {"vip_port_id": brought}})).0,
         201
     );
-    let shown = s.ask("member", &format!("GET /network/v2.0/ports/{}", brought.as_str().unwrap())).value();
+    let shown = s.call("member", &format!("GET /network/v2.0/ports/{}", brought.as_str().unwrap())).value();
     assert_eq!(shown["port"]["security_groups"], groups);
 }
 
@@ -154,18 +155,21 @@ fn its_port_takes_groups_and_one_that_is_brought_keeps_them() {
 fn a_port_is_free_only_when_the_host_has_removed_its_balancer() {
     let mut s = Scene::default();
     let new = json!({"port": {"network_id": "$networks"}});
-    let port = s.ask("member", &format!("POST /network/v2.0/ports {new}")).value()["port"]["id"].take();
+    let port = s.call("member", &format!("POST /network/v2.0/ports {new}")).value()["port"]["id"].take();
     let new = json!({"loadbalancer": {"vip_port_id": port}});
-    let id = ask(&mut s, "POST", "loadbalancers", new.clone()).1["loadbalancer"]["id"].take();
+    let id = request(&mut s, "POST", "loadbalancers", new.clone()).1["loadbalancer"]["id"].take();
 
     s.has_agent = false;
-    assert_eq!(ask(&mut s, "DELETE", &format!("loadbalancers/{}", id.as_str().unwrap()), json!({})).0, 204);
-    assert_eq!(ask(&mut s, "POST", "loadbalancers", new.clone()).0, 409);
+    assert_eq!(
+        request(&mut s, "DELETE", &format!("loadbalancers/{}", id.as_str().unwrap()), json!({})).0,
+        204
+    );
+    assert_eq!(request(&mut s, "POST", "loadbalancers", new.clone()).0, 409);
 
     // Any change lets the scene's agent apply its state.
     s.has_agent = true;
-    ask(&mut s, "PUT", "pools/$pools", json!({"pool": {"name": "n"}}));
-    assert_eq!(ask(&mut s, "POST", "loadbalancers", new).0, 201);
+    request(&mut s, "PUT", "pools/$pools", json!({"pool": {"name": "n"}}));
+    assert_eq!(request(&mut s, "POST", "loadbalancers", new).0, 201);
 }
 
 #[test]
@@ -174,14 +178,14 @@ fn providers_and_zones_are_read_back() {
     let zone = get(&mut s, "availabilityzones")[0]["name"].take();
     for provider in ["amphorav2", "ovn"] {
         let new = json!({"vip_subnet_id": "$subnets", "provider": provider, "availability_zone": zone});
-        let (status, made) = ask(&mut s, "POST", "loadbalancers", json!({"loadbalancer": new}));
+        let (status, made) = request(&mut s, "POST", "loadbalancers", json!({"loadbalancer": new}));
         assert_eq!(status, 201, "{made}");
         assert_eq!(made["loadbalancer"]["provider"], provider);
         assert_eq!(made["loadbalancer"]["availability_zone"], zone);
     }
 
     let new = json!({"vip_subnet_id": "$subnets", "availability_zone": "nowhere"});
-    assert_eq!(ask(&mut s, "POST", "loadbalancers", json!({"loadbalancer": new})).0, 400);
+    assert_eq!(request(&mut s, "POST", "loadbalancers", json!({"loadbalancer": new})).0, 400);
 }
 
 #[test]
@@ -190,15 +194,15 @@ fn any_monitor_keeps_its_http_version_but_only_one_of_http_uses_it() {
     let mut new = json!({
         "pool_id": "$idle-pool", "type": "PING", "delay": 1, "timeout": 1, "max_retries": 1, "url_path": "/x",
     });
-    assert_eq!(ask(&mut s, "POST", "healthmonitors", json!({"healthmonitor": new})).0, 400);
+    assert_eq!(request(&mut s, "POST", "healthmonitors", json!({"healthmonitor": new})).0, 400);
 
     new["url_path"] = Value::Null;
     new["http_version"] = json!(1.1);
-    let (_, made) = ask(&mut s, "POST", "healthmonitors", json!({"healthmonitor": new}));
+    let (_, made) = request(&mut s, "POST", "healthmonitors", json!({"healthmonitor": new}));
     assert_eq!(made["healthmonitor"]["http_version"], 1.1, "{made}");
     assert_eq!(made["healthmonitor"]["url_path"], Value::Null);
 
-    let state = s.ask("admin", "GET /compute/agents/node/state").value();
+    let state = s.call("admin", "GET /compute/agents/node/state").value();
     let balancers = state["network"]["balancers"].as_array().unwrap();
     let mut monitors = balancers.iter().flat_map(|balancer| balancer["monitors"].as_array().unwrap());
     let sent = monitors.find(|monitor| monitor["id"] == made["healthmonitor"]["id"]).unwrap();

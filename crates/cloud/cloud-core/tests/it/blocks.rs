@@ -107,12 +107,12 @@ impl Scene {
     }
 
     /// `! word` changes the world.
-    fn order(&mut self, line: &str) {
+    fn apply_directive(&mut self, line: &str) {
         let admin = self.ids["admin"].clone();
         match line.trim_start_matches("! ").split_once(' ').unwrap_or((&line[2..], "")) {
-            ("ill", _) => self.s.trouble = 100,
+            ("ill", _) => self.s.failure_rate = 100,
             ("well", _) => {
-                self.s.trouble = 0;
+                self.s.failure_rate = 0;
                 self.w.now = self.w.now + Duration::from_secs(61);
                 self.w.tick();
             }
@@ -134,11 +134,11 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
     let (mut scene, mut faults) = (Scene::new(), Vec::new());
     for line in scenario.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         if line.starts_with('!') {
-            scene.order(line);
+            scene.apply_directive(line);
             continue;
         }
-        let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
-        let (who, mut rest) = asks.split_once(' ').unwrap();
+        let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
+        let (who, mut rest) = request_line.split_once(' ').unwrap();
         let (mut version, mut headers) = (Value::Null, Vec::new());
         if who != "nobody" {
             headers.push(("x-auth-token", scene.ids[who].clone()));
@@ -168,13 +168,13 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         w.now = w.now + Duration::from_millis(10);
         let path = format!("{root}{}", filled(target, &scene.ids));
         let request = w.request(Method::parse(method).unwrap(), &path, &headers, &body);
-        let mut answer = w.ask(0, request).unwrap();
+        let mut answer = w.send(0, request).unwrap();
         if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
             let content =
                 Content { size: 1, virtual_size: 1, checksum: "c".into(), sha512: "s".into(), refusal: None };
             let mut end = Flow::ended(&ticket, &Ok(content));
-            end.dice = w.request(Method::Get, "/", &[], &Value::Null).dice;
-            assert_eq!(w.ask(0, end).unwrap().status, 204);
+            end.random = w.request(Method::Get, "/", &[], &Value::Null).random;
+            assert_eq!(w.send(0, end).unwrap().status, 204);
         }
         let ours = plain(&answer.value());
         let key = (template(method, target, &body), status);
@@ -189,10 +189,10 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         }
         if !name.is_empty() {
             let whole = answer.value();
-            let thing =
+            let resource =
                 whole.as_object().and_then(|o| o.values().find(|v| v["id"].is_string())).unwrap_or(&whole);
-            scene.ids.insert(name.to_owned(), thing["id"].as_str().unwrap_or_default().to_owned());
-            if let Some(secret) = thing["auth_key"].as_str() {
+            scene.ids.insert(name.to_owned(), resource["id"].as_str().unwrap_or_default().to_owned());
+            if let Some(secret) = resource["auth_key"].as_str() {
                 scene.ids.insert(format!("{name}_key"), secret.to_owned());
             }
         }

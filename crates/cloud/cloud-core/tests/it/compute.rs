@@ -1,6 +1,6 @@
 //! Compute's older forms (proxies, paths, headers), and its answers that need no host.
 
-use cloud_core::compute::DiskOrder;
+use cloud_core::compute::DiskJob;
 use cloud_core::fuzz::Scene;
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ const V2_1: &str = "/compute/v2.1";
 /// A member's request below `/v2.1`, which must get this status.
 #[track_caller]
 fn call(scene: &mut Scene, method: &str, rest: &str, status: u16) -> Value {
-    let answer = scene.ask("member", &format!("{method} {V2_1}/{rest}"));
+    let answer = scene.call("member", &format!("{method} {V2_1}/{rest}"));
     assert_eq!(answer.status, status, "{method} {rest}: {}", String::from_utf8_lossy(&answer.body));
     answer.value()
 }
@@ -17,7 +17,7 @@ fn call(scene: &mut Scene, method: &str, rest: &str, status: u16) -> Value {
 /// Lets the host take the steps of a task.
 fn settle(scene: &mut Scene) {
     for _ in 0..5 {
-        scene.ask("admin", "POST /compute/agents/node/told {}");
+        scene.call("admin", "POST /compute/agents/node/told {}");
     }
 }
 
@@ -56,7 +56,7 @@ fn an_images_metadata_are_its_properties_and_nothing_else() {
     let mut scene = Scene::default();
     let replaced = call(&mut scene, "PUT@1", r#"images/$queued/metadata {"metadata":{"a":"b"}}"#, 200);
     assert_eq!(replaced, json!({"metadata": {"a": "b"}}));
-    let image = scene.ask("member", "GET /image/v2/images/$queued").value();
+    let image = scene.call("member", "GET /image/v2/images/$queued").value();
     assert_eq!((&image["a"], &image["k"]), (&json!("b"), &Value::Null));
     call(&mut scene, "POST@1", r#"images/$queued/metadata {"metadata":{"visibility":"community"}}"#, 400);
     call(&mut scene, "POST@1", r#"images/$public/metadata {"metadata":{"a":"b"}}"#, 403);
@@ -66,7 +66,7 @@ fn an_images_metadata_are_its_properties_and_nothing_else() {
 #[test]
 fn a_proxy_keeps_to_the_quota_of_its_service() {
     let mut scene = Scene::default();
-    scene.ask("admin", r#"PUT /network/v2.0/quotas/$project {"quota":{"floatingip":1}}"#);
+    scene.call("admin", r#"PUT /network/v2.0/quotas/$project {"quota":{"floatingip":1}}"#);
     call(&mut scene, "POST@1", r#"os-floating-ips {"pool":"$external"}"#, 403);
     call(&mut scene, "POST@1", r#"os-volumes {"volume":{"size":100000}}"#, 403);
 }
@@ -77,7 +77,7 @@ fn a_floating_address_comes_to_a_server_and_goes() {
     let show =
         |scene: &mut Scene| call(scene, "GET@1", "os-floating-ips/$floatingips", 200)["floating_ip"].take();
     let own = json!({"address": show(&mut scene)["ip"]});
-    let foreign = scene.ask("stranger", "GET /network/v2.0/floatingips/^floatingips").value();
+    let foreign = scene.call("stranger", "GET /network/v2.0/floatingips/^floatingips").value();
     let foreign = json!({"address": foreign["floatingip"]["floating_ip_address"]});
     act(&mut scene, "POST@1", "$servers", json!({"addFloatingIp": foreign}), 404);
     act(&mut scene, "POST@1", "$servers", json!({"addFloatingIp": own}), 202);
@@ -102,7 +102,7 @@ fn a_fixed_address_comes_to_a_server_and_goes() {
 #[test]
 fn older_paths_lead_to_the_same_calls() {
     let mut scene = Scene::default();
-    let versions = scene.ask("nobody", "GET /compute").value();
+    let versions = scene.call("nobody", "GET /compute").value();
     assert_eq!([&versions["versions"][0]["id"], &versions["versions"][1]["id"]], ["v2.0", "v2.1"]);
     for (path, status, has_tags) in [
         ("v2.1/$project", 200, true),
@@ -110,7 +110,7 @@ fn older_paths_lead_to_the_same_calls() {
         ("v2/$project", 200, false),
         ("v2/^project", 400, false),
     ] {
-        let answer = scene.ask("member", &format!("GET /compute/{path}/servers/$servers"));
+        let answer = scene.call("member", &format!("GET /compute/{path}/servers/$servers"));
         assert_eq!(
             (answer.status, answer.value()["server"]["tags"].is_array()),
             (status, has_tags),
@@ -123,16 +123,16 @@ fn older_paths_lead_to_the_same_calls() {
 fn a_response_names_its_request_as_the_history_does() {
     let mut scene = Scene::default();
     assert!(
-        scene.ask("member", &format!("GET {V2_1}/servers/none")).header("x-compute-request-id").is_some()
+        scene.call("member", &format!("GET {V2_1}/servers/none")).header("x-compute-request-id").is_some()
     );
-    let answer = scene.ask("member", &format!("DELETE {V2_1}/servers/$servers"));
+    let answer = scene.call("member", &format!("DELETE {V2_1}/servers/$servers"));
     settle(&mut scene);
     call(&mut scene, "GET", "servers/$servers", 404);
     let path =
         format!("servers/$servers/os-instance-actions/{}", answer.header("x-compute-request-id").unwrap());
     assert_eq!(call(&mut scene, "GET@21", &path, 200)["instanceAction"]["action"], "delete");
     call(&mut scene, "GET@20", &path, 404);
-    assert_eq!(scene.ask("stranger", &format!("GET {V2_1}/{path}")).status, 404);
+    assert_eq!(scene.call("stranger", &format!("GET {V2_1}/{path}")).status, 404);
 }
 
 #[test]
@@ -154,12 +154,7 @@ fn a_server_on_a_volume_is_rescued_and_leaves_no_disk() {
     call(&mut scene, "DELETE", &format!("servers/{id}"), 204);
     settle(&mut scene);
     let rescue = format!("{id}_disk.rescue");
-    assert!(
-        scene
-            .disk_orders
-            .iter()
-            .any(|order| matches!(order, DiskOrder::Remove(all) if all.contains(&rescue)))
-    );
+    assert!(scene.disk_jobs.iter().any(|job| matches!(job, DiskJob::Remove(all) if all.contains(&rescue))));
 }
 
 #[test]

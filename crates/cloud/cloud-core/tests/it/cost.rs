@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use cloud_core::CloudEvent;
-use cloud_core::jobs::{Order, Outcome, Turn};
+use cloud_core::jobs::{JobOutcome, JobSpec, JobTransition};
 use host_state::sync::{Mirror, SyncResponse};
 use http_core::Method::{Get, Post, Put};
 use http_core::{Answer, Request};
@@ -32,7 +32,7 @@ impl Agent {
             "hypervisor": "QEMU", "version": 1,
         });
         let request = agent.request(w, "told", &json!({"host": facts}));
-        assert_eq!(w.ask(0, request).unwrap().status, 204);
+        assert_eq!(w.send(0, request).unwrap().status, 204);
         agent
     }
     pub fn request(&self, w: &mut World, path: &str, body: &Value) -> Request {
@@ -43,7 +43,7 @@ impl Agent {
     /// `None`: the request waits.
     pub fn poll(&self, w: &mut World, member: usize) -> Option<Answer> {
         let request = self.request(w, "sync", &json!(self.mirror.request(&self.version, Vec::new())));
-        w.ask(member, request)
+        w.send(member, request)
     }
     /// Takes the present state, and leaves a request waiting.
     pub fn catch_up(&mut self, w: &mut World, member: usize) {
@@ -100,8 +100,8 @@ impl Site {
     }
     fn make_disks(&mut self) {
         while let Some((member, turn)) = self.w.turns.pop() {
-            if let Turn::Begin(number, Order::Disks(_)) = turn {
-                self.w.event(member, Event::Own(CloudEvent::JobDone(number, Outcome::Done)));
+            if let JobTransition::Begin(number, JobSpec::Disks(_)) = turn {
+                self.w.event(member, Event::Own(CloudEvent::JobDone(number, JobOutcome::Done)));
             }
         }
     }
@@ -146,7 +146,7 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
     assert_eq!(site.w.late(), None, "a new network concerns no host");
     let heartbeat = site.count(|site| {
         let request = site.agents[0].request(&mut site.w, "told", &json!({}));
-        assert_eq!(site.w.ask(0, request).unwrap().status, 204);
+        assert_eq!(site.w.send(0, request).unwrap().status, 204);
     });
     vec![
         ("a create behind others' disks", backlog),

@@ -42,7 +42,7 @@ impl Rig {
         let auth =
             json!({"identity": World::password(user, "pw"), "scope": {"OS-TRUST:trust": {"id": trust}}});
         let request = self.w.request(Post, "/v3/auth/tokens", &[], &json!({"auth": auth}));
-        self.w.ask(self.w.members.len() - 1, request).unwrap()
+        self.w.send(self.w.members.len() - 1, request).unwrap()
     }
     fn token_of(&mut self, trust: &str) -> String {
         self.login("bob", trust).header("x-subject-token").unwrap().to_owned()

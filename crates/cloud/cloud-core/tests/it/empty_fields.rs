@@ -72,11 +72,11 @@ fn null_clears_a_description_and_an_absent_one_stays() {
     ] {
         let mut update = |fields: Value| {
             assert_eq!(
-                scene.ask("admin", &format!("{method} {path} {}", json!({kind: fields}))).status,
+                scene.call("admin", &format!("{method} {path} {}", json!({kind: fields}))).status,
                 200,
                 "{path}"
             );
-            scene.ask("admin", &format!("GET {path}")).value()[kind]["description"].take()
+            scene.call("admin", &format!("GET {path}")).value()[kind]["description"].take()
         };
         assert_eq!(update(json!({"description": "old"})), "old");
         assert_eq!(update(json!({"name": "member"})), "old");
@@ -87,5 +87,5 @@ fn null_clears_a_description_and_an_absent_one_stays() {
 #[test]
 fn a_project_does_not_become_a_domain() {
     let line = r#"PATCH /identity/v3/projects/$project {"project":{"is_domain":true}}"#;
-    assert_eq!(Scene::default().ask("admin", line).status, 400);
+    assert_eq!(Scene::default().call("admin", line).status, 400);
 }

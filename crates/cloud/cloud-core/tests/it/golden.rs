@@ -108,8 +108,8 @@ fn answers_have_the_form_of_stocks() {
     let mut wrong = Vec::new();
     // A line: who METHOD path [subject=token] status [body] [=> name for the new id, or for the new token]
     for line in SCENARIO.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
-        let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
-        let mut words = asks.splitn(4, ' ');
+        let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
+        let mut words = request_line.splitn(4, ' ');
         let mut word = || words.next().unwrap_or_default();
         let (who, method, target, mut rest) = (word(), word(), word(), word());
         let mut subject = String::new();
@@ -125,7 +125,7 @@ fn answers_have_the_form_of_stocks() {
         headers.retain(|(_, v)| !v.is_empty() && *v != "nobody");
         w.now = w.now + std::time::Duration::from_micros(10);
         let request = w.request(Method::parse(method).unwrap(), &filled(target, &ids), &headers, &body);
-        let answer = w.ask(0, request).unwrap();
+        let answer = w.send(0, request).unwrap();
         let ours = answer.value();
         if u64::from(answer.status) != status {
             wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));
@@ -134,12 +134,12 @@ fn answers_have_the_form_of_stocks() {
         if let Some(token) = answer.header("x-subject-token").filter(|_| method == "POST") {
             ids.insert(name.to_owned(), token.to_owned());
         } else if !name.is_empty() {
-            let thing = ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null);
-            ids.insert(name.to_owned(), thing["id"].as_str().unwrap_or_default().to_owned());
-            if let Some(secret) = thing["secret"].as_str() {
+            let resource = ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null);
+            ids.insert(name.to_owned(), resource["id"].as_str().unwrap_or_default().to_owned());
+            if let Some(secret) = resource["secret"].as_str() {
                 ids.insert(format!("{name}_secret"), secret.to_owned());
             }
-            if let Some(rule) = thing["access_rules"][0]["id"].as_str() {
+            if let Some(rule) = resource["access_rules"][0]["id"].as_str() {
                 ids.insert("rule".into(), rule.to_owned());
             }
         }

@@ -1,16 +1,16 @@
 //! What guests are given: names, user data, metadata, formatted disks. And the passwords that they post.
 
-use cloud_core::compute::{DiskOrder, FileSystem};
+use cloud_core::compute::{DiskJob, FileSystem};
 use cloud_core::fuzz::Scene;
 use host_state::metadata::{self, ConfigDrive};
-use host_state::{Server, Wanted};
+use host_state::{DesiredHostState, Server};
 use serde_json::{Value, json};
 
 const SERVERS: &str = "/compute/v2.1/servers";
 
 #[track_caller]
 fn ok(scene: &mut Scene, user: &str, line: &str) -> Value {
-    let answer = scene.ask(user, line);
+    let answer = scene.call(user, line);
     assert!(answer.status < 300, "{line}: {}", String::from_utf8_lossy(&answer.body));
     if answer.body.is_empty() { Value::Null } else { answer.value() }
 }
@@ -36,7 +36,7 @@ fn act(scene: &mut Scene, id: &str, action: Value) -> Value {
     answer
 }
 
-fn host_state(scene: &mut Scene) -> Wanted {
+fn host_state(scene: &mut Scene) -> DesiredHostState {
     serde_json::from_value(ok(scene, "admin", "GET /compute/agents/node/state")).unwrap()
 }
 
@@ -50,8 +50,8 @@ fn served(scene: &mut Scene, id: &str, path: &str) -> String {
 }
 
 fn last_drive(scene: &Scene) -> &ConfigDrive {
-    let mut drives = scene.disk_orders.iter().filter_map(|order| match order {
-        DiskOrder::Config { content, .. } => content.as_deref(),
+    let mut drives = scene.disk_jobs.iter().filter_map(|job| match job {
+        DiskJob::Config { content, .. } => content.as_deref(),
         _ => None,
     });
     drives.next_back().unwrap()
@@ -59,8 +59,8 @@ fn last_drive(scene: &Scene) -> &ConfigDrive {
 
 /// The formats and labels of the disks that were made since the last call.
 fn formatted(scene: &mut Scene) -> Vec<(FileSystem, Option<String>)> {
-    let made = scene.disk_orders.drain(..).filter_map(|order| match order {
-        DiskOrder::Make(disks) => Some(disks),
+    let made = scene.disk_jobs.drain(..).filter_map(|job| match job {
+        DiskJob::Make(disks) => Some(disks),
         _ => None,
     });
     made.flatten().filter_map(|disk| disk.format).collect()
@@ -78,7 +78,7 @@ fn ephemeral(format: &str) -> Value {
 
 fn post_password(scene: &mut Scene, server: &str, password: &str) -> u16 {
     let body = json!({"server": server, "password": password});
-    scene.ask("admin", &format!("POST /compute/agents/node/password {body}")).status
+    scene.call("admin", &format!("POST /compute/agents/node/password {body}")).status
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_host_name_is_one_label_of_a_dns_name() {
         (94, json!({"hostname": "-a"})),
         (94, json!({"hostname": "a", "max_count": 2})),
     ] {
-        assert_eq!(scene.ask("member", &create_request(minor, fields.clone())).status, 400, "{fields}");
+        assert_eq!(scene.call("member", &create_request(minor, fields.clone())).status, 400, "{fields}");
     }
 }
 
@@ -107,14 +107,14 @@ fn user_data_may_be_broken_into_lines() {
     let mut scene = Scene::default();
     let id = create(&mut scene, json!({"user_data": "IyEvYmlu\r\nL3NoCg==\n"}));
     assert_eq!(served(&mut scene, &id, "openstack/latest/user_data"), "#!/bin/sh\n");
-    assert_eq!(scene.ask("member", &create_request(94, json!({"user_data": "#!/bin/sh"}))).status, 400);
+    assert_eq!(scene.call("member", &create_request(94, json!({"user_data": "#!/bin/sh"}))).status, 400);
 }
 
 /// A scene with the flavor `plain`, which has neither swap nor an ephemeral disk.
 fn with_plain_flavor() -> Scene {
     let mut scene = Scene::default();
     let flavor = json!({"flavor": {"id": "plain", "name": "plain", "ram": 128, "vcpus": 2, "disk": 2}});
-    assert_eq!(scene.ask("admin", &format!("POST /compute/v2.1/flavors {flavor}")).status, 200);
+    assert_eq!(scene.call("admin", &format!("POST /compute/v2.1/flavors {flavor}")).status, 200);
     scene
 }
 
@@ -161,12 +161,12 @@ fn blank_local_disks_are_formatted() {
     let huge =
         json!({"flavor": {"id": "huge", "name": "huge", "ram": 64, "vcpus": 1, "disk": 1, "swap": 17 << 20}});
     ok(&mut scene, "admin", &format!("POST /compute/v2.1/flavors {huge}"));
-    assert_eq!(scene.ask("member", &create_request(94, ephemeral("zfs"))).status, 400);
+    assert_eq!(scene.call("member", &create_request(94, ephemeral("zfs"))).status, 400);
     let mut facts =
         json!({"address": "192.0.2.1", "vcpus": 64, "memory_mib": 65536, "hypervisor": "QEMU", "version": 1});
     facts["disk_gib"] = json!(1 << 20);
     ok(&mut scene, "admin", &format!("POST /compute/agents/node/told {}", json!({"host": facts})));
-    let refusal = scene.ask("member", &create_request(94, json!({"flavorRef": "huge"})));
+    let refusal = scene.call("member", &create_request(94, json!({"flavorRef": "huge"})));
     assert!(refusal.status == 400 && refusal.value().to_string().contains("at most 16 TiB"));
 }
 
@@ -213,8 +213,9 @@ fn uefi_is_made_to_enable_the_config_drives_ide_controller() {
     for (firmware, expected) in [("bios", [Some(1), None]), ("uefi", [Some(1), Some(2)])] {
         set_image_field(&mut scene, "hw_firmware_type", json!(firmware));
         let id = create(&mut scene, json!({"flavorRef": "plain", "config_drive": true}));
-        let orders: Vec<_> = on_host(&mut scene, &id).disks.iter().map(|d| d.options.boot_order).collect();
-        assert_eq!(orders, expected, "{firmware}");
+        let boot_orders: Vec<_> =
+            on_host(&mut scene, &id).disks.iter().map(|d| d.options.boot_order).collect();
+        assert_eq!(boot_orders, expected, "{firmware}");
     }
 }
 
@@ -282,18 +283,18 @@ fn certificates_are_refused_and_an_unshelved_server_goes_to_the_named_host() {
     let mut scene = Scene::default();
     let id = create(&mut scene, json!({"trusted_image_certificates": null}));
     assert_eq!(
-        scene.ask("member", &create_request(94, json!({"trusted_image_certificates": ["a"]}))).status,
+        scene.call("member", &create_request(94, json!({"trusted_image_certificates": ["a"]}))).status,
         501
     );
     let line = |action: Value| format!("POST@94 {SERVERS}/{id}/action {action}");
     let rebuild = json!({"rebuild": {"imageRef": "$images", "trusted_image_certificates": ["a"]}});
-    assert_eq!(scene.ask("member", &line(rebuild)).status, 501);
+    assert_eq!(scene.call("member", &line(rebuild)).status, 501);
 
     act(&mut scene, &id, json!({"shelve": null}));
     ok(&mut scene, "admin", r#"POST /compute/agents {"agent": {"host": "silent"}}"#);
     let tries = [("member", "node"), ("admin", "nowhere"), ("admin", "silent"), ("admin", "node")];
     let statuses =
-        tries.map(|(user, host)| scene.ask(user, &line(json!({"unshelve": {"host": host}}))).status);
+        tries.map(|(user, host)| scene.call(user, &line(json!({"unshelve": {"host": host}}))).status);
     assert_eq!(statuses, [403, 400, 409, 202]);
 }
 
@@ -301,7 +302,7 @@ fn certificates_are_refused_and_an_unshelved_server_goes_to_the_named_host() {
 fn a_guest_keeps_its_instance_id_through_an_upgrade() {
     let mut scene = Scene::at_first_level();
     let id = create(&mut scene, ephemeral("ext4"));
-    assert_eq!(scene.ask("member", &create_request(94, ephemeral("xfs"))).status, 409);
+    assert_eq!(scene.call("member", &create_request(94, ephemeral("xfs"))).status, 409);
     assert_eq!(post_password(&mut scene, &id, "early"), 501);
     ok(&mut scene, "admin", "POST /compute/format-level/finalize");
     assert_eq!(post_password(&mut scene, &id, "late"), 204);
@@ -319,8 +320,8 @@ fn a_guest_keeps_its_instance_id_through_an_upgrade() {
 fn orders_for_disks_are_stored_as_the_first_level_has_them() {
     let mut scene = Scene::default();
     create(&mut scene, json!({"config_drive": true}));
-    let [make, config] = [0, 1].map(|n| json!(scene.disk_orders[n]));
-    let fields = |order: &Value| order.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
+    let [make, config] = [0, 1].map(|n| json!(scene.disk_jobs[n]));
+    let fields = |job: &Value| job.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
     assert_eq!(fields(&make["Make"][1]), ["name", "from", "packing", "bytes", "anew"]);
     assert_eq!((fields(&config["Config"]).len(), &config["Config"]["bytes"]), (2, &json!([])));
 }

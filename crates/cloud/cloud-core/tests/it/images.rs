@@ -24,7 +24,7 @@ fn id(v: &Value) -> String {
 fn put_file(w: &mut World, token: &str, path: &str) -> (Answer, Option<Flow>) {
     let headers = [("x-auth-token", token), ("content-type", "application/octet-stream")];
     let request = w.request(Put, path, &headers, &Value::Null);
-    let mut answer = w.ask(0, request).unwrap();
+    let mut answer = w.send(0, request).unwrap();
     let flow = Flow::take(&mut answer);
     (answer, flow)
 }
@@ -32,8 +32,8 @@ fn put_file(w: &mut World, token: &str, path: &str) -> (Answer, Option<Flow>) {
 fn end(w: &mut World, flow: &Flow, end: Result<Content, String>) -> u16 {
     let Flow::Store { ticket, .. } = flow else { panic!("{flow:?}") };
     let mut request = Flow::ended(ticket, &end);
-    request.dice = w.request(Get, "/", &[], &Value::Null).dice;
-    w.ask(0, request).unwrap().status
+    request.random = w.request(Get, "/", &[], &Value::Null).random;
+    w.send(0, request).unwrap().status
 }
 
 /// An active image; its id.
@@ -155,7 +155,7 @@ fn an_image_is_seen_by_those_that_it_is_for() {
         [("x-auth-token", u.as_str()), ("content-type", "application/openstack-images-v2.1-json-patch")];
     let patch = json!([{"op": "replace", "path": "/visibility", "value": "public"}]);
     let request = w.request(Patch, &path, &headers, &patch);
-    assert_eq!(w.ask(0, request).unwrap().status, 403, "only an administrator gives to all");
+    assert_eq!(w.send(0, request).unwrap().status, 403, "only an administrator gives to all");
     // A deactivated image can be seen, and not read.
     w.ok(&admin, Post, &format!("{path}/actions/deactivate"), Value::Null);
     assert_eq!(w.call(&u, Get, &format!("{path}/file"), Value::Null).status, 403);
@@ -198,12 +198,12 @@ fn no_request_makes_a_disk_of_a_mismatched_file() {
     for line in lines {
         let mut scene = Scene::default();
         scene.refusal = Some("it is a qcow2".into());
-        assert_eq!(scene.ask("member", "PUT /image/v2/images/$queued/file").status, 204);
-        let answer = scene.ask("member", &line.replace("$images", "$queued"));
+        assert_eq!(scene.call("member", "PUT /image/v2/images/$queued/file").status, 204);
+        let answer = scene.call("member", &line.replace("$images", "$queued"));
         assert_eq!(answer.status, 400, "{line}");
         assert!(answer.value().to_string().contains("it is a qcow2"), "{line}: {}", answer.value());
         assert_eq!(packing(scene.state(), &scene.names["$queued"]).as_deref(), Some("mismatched"));
-        let shown = scene.ask("member", "GET /image/v2/images/$queued").value();
+        let shown = scene.call("member", "GET /image/v2/images/$queued").value();
         assert_eq!((&shown["status"], shown.get("direct_url")), (&json!("active"), None));
     }
 }
@@ -211,16 +211,16 @@ fn no_request_makes_a_disk_of_a_mismatched_file() {
 #[test]
 fn definitions_get_the_prefix_of_a_type_and_private_ones_stay_hidden() {
     let (mut scene, path) = (Scene::default(), "/image/v2/metadefs/namespaces");
-    let shown = scene.ask("member", &format!("GET {path}/k?resource_type=k")).value();
+    let shown = scene.call("member", &format!("GET {path}/k?resource_type=k")).value();
     assert_eq!(shown["properties"], json!({"x:k": {"title": "K", "type": "string"}}));
     let mut tags_after = |headers| {
         let line = format!(r#"POST {path}/k/tags {{"tags":[{{"name":"t"}}]}}"#);
-        assert_eq!(scene.ask_with("admin", &line, headers).status, 201);
-        scene.ask("member", &format!("GET {path}/k/tags")).value()["tags"].as_array().unwrap().len()
+        assert_eq!(scene.request_with("admin", &line, headers).status, 201);
+        scene.call("member", &format!("GET {path}/k/tags")).value()["tags"].as_array().unwrap().len()
     };
     assert_eq!([tags_after(&[("x-openstack-append", "True")]), tags_after(&[])], [2, 1]);
-    scene.ask("admin", &format!(r#"PUT {path}/k {{"namespace":"k","protected":true}}"#));
-    assert_eq!(scene.ask("stranger", &format!("GET {path}/k/tags")).status, 404);
-    assert_eq!(scene.ask("stranger", &format!("GET {path}")).value()["namespaces"], json!([]));
-    assert_eq!(scene.ask("admin", &format!("DELETE {path}/k/objects/k")).status, 403);
+    scene.call("admin", &format!(r#"PUT {path}/k {{"namespace":"k","protected":true}}"#));
+    assert_eq!(scene.call("stranger", &format!("GET {path}/k/tags")).status, 404);
+    assert_eq!(scene.call("stranger", &format!("GET {path}")).value()["namespaces"], json!([]));
+    assert_eq!(scene.call("admin", &format!("DELETE {path}/k/objects/k")).status, 403);
 }

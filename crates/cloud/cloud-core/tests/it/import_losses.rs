@@ -31,7 +31,7 @@ fn with(mut record: Value, fields: &Value) -> Value {
 
 /// A line for each finding, which begins with its severity.
 fn findings(scene: &mut Scene, path: &str, body: &Value) -> String {
-    let answer = scene.ask("admin", &format!("POST /import/{path} {body}"));
+    let answer = scene.call("admin", &format!("POST /import/{path} {body}"));
     assert_eq!(answer.status, 200, "{body}");
 
     let line = |finding: &Value| {
@@ -50,8 +50,8 @@ fn import(change: impl Fn(&str, Value) -> Value) -> (Scene, BTreeMap<&'static st
     let mut scene = Scene::default();
     let mut found = BTreeMap::<_, String>::new();
     for (kind, record) in site() {
-        let said = send(&mut scene, kind, &change(kind, record));
-        found.entry(kind).or_default().push_str(&said);
+        let reported = send(&mut scene, kind, &change(kind, record));
+        found.entry(kind).or_default().push_str(&reported);
     }
     (scene, found)
 }
@@ -62,7 +62,7 @@ fn import_with(changed: &str, fields: Value) -> (Scene, BTreeMap<&'static str, S
 }
 
 fn is_enabled(scene: &mut Scene, key: &str, path: &str) -> bool {
-    let shown = scene.ask("admin", &format!("GET /load-balancer/v2/lbaas/{path}")).value();
+    let shown = scene.call("admin", &format!("GET /load-balancer/v2/lbaas/{path}")).value();
     shown[key]["admin_state_up"].as_bool().unwrap()
 }
 
@@ -79,11 +79,11 @@ fn a_usual_site_comes_without_a_finding() {
 fn an_unknown_field_of_each_kind_gives_a_finding() {
     for value in [json!("text"), json!(false), json!(0), json!([{"inner": 1}])] {
         let (scene, found) = import(|_, record| with(record, &json!({"novelty": value})));
-        for (kind, said) in found {
+        for (kind, reported) in found {
             if kind == "image" && value.is_string() {
                 assert_eq!(scene.state().image.images.get(&id(3)).unwrap().properties["novelty"], "text");
             } else {
-                assert!(said.contains("Its field novelty"), "{kind} with {value}: {said}");
+                assert!(reported.contains("Its field novelty"), "{kind} with {value}: {reported}");
             }
         }
     }
@@ -140,9 +140,9 @@ fn each_known_loss_is_named() {
         ("volume", json!({"replication_status": "enabled"}), "note", "replication_status"),
         ("server", json!({"server_group": id(99)}), "note", "server group has not come"),
     ] {
-        let said = &import_with(kind, fields).1[kind];
-        assert!(said.starts_with(severity), "{kind}, {cause}: {said}");
-        assert!(said.contains(cause), "{kind}, {cause}: {said}");
+        let reported = &import_with(kind, fields).1[kind];
+        assert!(reported.starts_with(severity), "{kind}, {cause}: {reported}");
+        assert!(reported.contains(cause), "{kind}, {cause}: {reported}");
     }
 }
 
@@ -168,8 +168,8 @@ fn a_balancer_behind_security_groups_comes_disabled() {
     // An earlier run has brought it open.
     let (mut scene, _) = import(|_, record| record);
     assert!(is_enabled(&mut scene, "loadbalancer", &path));
-    let said = send(&mut scene, "load-balancer", &with(record_of("load-balancer"), &guarded));
-    assert!(said.contains("lets traffic pass that the source stops"), "{said}");
+    let reported = send(&mut scene, "load-balancer", &with(record_of("load-balancer"), &guarded));
+    assert!(reported.contains("lets traffic pass that the source stops"), "{reported}");
 }
 
 #[test]
@@ -236,8 +236,8 @@ fn a_second_run_names_what_is_enabled_only_here() {
     let records =
         site().into_iter().filter(|(kind, record)| switched.contains(kind) && record["id"] != id(14));
     for (kind, record) in records {
-        let said = send(&mut scene, kind, &disabled(kind, record.clone()));
-        assert!(said.contains("It has come before, and"), "{kind} {}: {said}", record["id"]);
+        let reported = send(&mut scene, kind, &disabled(kind, record.clone()));
+        assert!(reported.contains("It has come before, and"), "{kind} {}: {reported}", record["id"]);
     }
 }
 
@@ -257,10 +257,10 @@ fn a_second_run_names_an_enabled_member_whose_groups_choose_the_clients() {
     assert_eq!(findings(&mut scene, "hand-over", &json!({"ids": [id(19)]})), "");
     let path = format!("/load-balancer/v2/lbaas/pools/{}/members/{}", id(20), id(22));
     let enable = json!({"member": {"admin_state_up": true}});
-    assert_eq!(scene.ask("admin", &format!("PUT {path} {enable}")).status, 200);
+    assert_eq!(scene.call("admin", &format!("PUT {path} {enable}")).status, 200);
 
-    let said = send(&mut scene, "member", &record_of("member"));
-    assert!(said.contains("lets traffic pass that the source stops"), "{said}");
+    let reported = send(&mut scene, "member", &record_of("member"));
+    assert!(reported.contains("lets traffic pass that the source stops"), "{reported}");
 }
 
 #[test]
@@ -272,14 +272,14 @@ fn a_second_run_names_what_is_disabled_only_here() {
             import(|kind, record| if kind == changed { disabled(kind, record) } else { record });
         assert_eq!(send(&mut scene, changed, &disabled(changed, record_of(changed))), "");
 
-        let said = send(&mut scene, changed, &record_of(changed));
-        assert!(said.contains(NOTE), "{changed}: {said}");
+        let reported = send(&mut scene, changed, &record_of(changed));
+        assert!(reported.contains(NOTE), "{changed}: {reported}");
     }
 
     // The first run has disabled the listener for a rule that the operator has mended since.
     let (mut scene, _) = import_with("l7-rule", json!({"type": "SSL_DN_FIELD"}));
-    let said = send(&mut scene, "listener", &record_of("listener"));
-    assert!(said.contains(NOTE), "{said}");
+    let reported = send(&mut scene, "listener", &record_of("listener"));
+    assert!(reported.contains(NOTE), "{reported}");
 }
 
 #[test]
@@ -298,20 +298,20 @@ fn a_known_id_does_not_stand_for_other_disks() {
     let (mut scene, _) = import(|_, record| record);
 
     let other_image = json!({"rbd": {"backend": "ceph", "image": "vm-2-disk-0"}});
-    let said = send(&mut scene, "volume", &with(record_of("volume"), &other_image));
-    assert!(said.starts_with("refused"), "{said}");
+    let reported = send(&mut scene, "volume", &with(record_of("volume"), &other_image));
+    assert!(reported.starts_with("refused"), "{reported}");
 
     let attachments = [json!({"attachment_id": id(41), "server_id": id(31)})];
     let other_volume = with(other_image, &json!({"id": id(40), "attachments": attachments}));
-    let said = send(&mut scene, "volume", &with(record_of("volume"), &other_volume));
-    assert!(said.contains("has come without it"), "{said}");
+    let reported = send(&mut scene, "volume", &with(record_of("volume"), &other_volume));
+    assert!(reported.contains("has come without it"), "{reported}");
 
     let other_volumes = json!({"os-extended-volumes:volumes_attached": [{"id": id(40)}]});
-    let said = send(&mut scene, "server", &with(record_of("server"), &other_volumes));
-    assert!(said.starts_with("refused"), "{said}");
+    let reported = send(&mut scene, "server", &with(record_of("server"), &other_volumes));
+    assert!(reported.starts_with("refused"), "{reported}");
 
-    let said = send(&mut scene, "server", &with(record_of("server"), &json!({"name": "renamed"})));
-    assert!(said.starts_with("note"), "{said}");
+    let reported = send(&mut scene, "server", &with(record_of("server"), &json!({"name": "renamed"})));
+    assert!(reported.starts_with("note"), "{reported}");
 }
 
 #[test]
@@ -323,10 +323,10 @@ fn a_handover_is_tried_on_a_copy() {
     assert_eq!(scene.state().compute.servers.get(&id(31)).unwrap().host, None);
 
     let (mut scene, _) = import_with("server", json!({"OS-EXT-AZ:availability_zone": "az1"}));
-    let said = findings(&mut scene, "hand-over/dry-run", &selection);
-    assert!(said.starts_with(&format!("refused: {}: No valid host", id(31))), "{said}");
+    let reported = findings(&mut scene, "hand-over/dry-run", &selection);
+    assert!(reported.starts_with(&format!("refused: {}: No valid host", id(31))), "{reported}");
 
     let (mut scene, _) = import_with("server", json!({"status": "RESCUE"}));
-    let said = findings(&mut scene, "hand-over/dry-run", &selection);
-    assert!(said.starts_with(&format!("note: {}: It has not come", id(31))), "{said}");
+    let reported = findings(&mut scene, "hand-over/dry-run", &selection);
+    assert!(reported.starts_with(&format!("note: {}: It has not come", id(31))), "{reported}");
 }

@@ -8,7 +8,7 @@ const ID: &str = "00000000-0000-4000-8000-000000000001";
 
 fn send(scene: &mut Scene, kind: &str, record: &Value) -> Value {
     let answer =
-        scene.ask("admin", &format!("POST /import/records {}", json!({"kind": kind, "records": [record]})));
+        scene.call("admin", &format!("POST /import/records {}", json!({"kind": kind, "records": [record]})));
     assert_eq!(answer.status, 200, "{kind} {record}");
     answer.value()
 }
@@ -55,13 +55,13 @@ fn an_imported_volume_stays_whole_until_the_commit() {
         action(json!({"os-extend": {"new_size": 2}})),
         action(json!({"os-unmanage": {}})),
     ] {
-        let answer = scene.ask("admin", &line.replace("/$project", ""));
+        let answer = scene.call("admin", &line.replace("/$project", ""));
         assert_eq!(answer.status, 409, "{line}");
         assert!(String::from_utf8_lossy(&answer.body).contains("loligo import commit"));
     }
-    assert_eq!(scene.ask("member", &format!(r#"PUT {path} {{"volume":{{"name":"new"}}}}"#)).status, 200);
-    assert_eq!(scene.ask("admin", "POST /import/commit {}").status, 200);
-    assert_eq!(scene.ask("member", &format!("DELETE {path}")).status, 202);
+    assert_eq!(scene.call("member", &format!(r#"PUT {path} {{"volume":{{"name":"new"}}}}"#)).status, 200);
+    assert_eq!(scene.call("admin", "POST /import/commit {}").status, 200);
+    assert_eq!(scene.call("member", &format!("DELETE {path}")).status, 202);
 }
 
 fn with_imported_volume() -> Scene {
@@ -76,8 +76,8 @@ fn with_imported_volume() -> Scene {
 
 #[track_caller]
 fn assert_guarded(answer: http_core::Answer) {
-    let said = String::from_utf8_lossy(&answer.body);
-    assert!(answer.status == 409 && said.contains("loligo import commit"), "{} {said}", answer.status);
+    let output = String::from_utf8_lossy(&answer.body);
+    assert!(answer.status == 409 && output.contains("loligo import commit"), "{} {output}", answer.status);
 }
 
 #[test]
@@ -86,16 +86,19 @@ fn a_new_server_does_not_rebuild_an_imported_volume() {
     let disk = json!({"boot_index": 0, "source_type": "volume", "uuid": ID, "destination_type": "volume"});
     let new =
         json!({"name": "s", "flavorRef": "$flavors", "networks": "none", "block_device_mapping_v2": [disk]});
-    let made = scene.ask("member", &format!("POST /compute/v2.1/servers {}", json!({"server": new}))).value();
+    let made =
+        scene.call("member", &format!("POST /compute/v2.1/servers {}", json!({"server": new}))).value();
     let path = format!("/compute/v2.1/servers/{}/action", made["server"]["id"].as_str().unwrap());
-    assert_guarded(scene.ask("member", &format!(r#"POST@93 {path} {{"rebuild":{{"imageRef":"$images"}}}}"#)));
+    assert_guarded(
+        scene.call("member", &format!(r#"POST@93 {path} {{"rebuild":{{"imageRef":"$images"}}}}"#)),
+    );
 }
 
 #[test]
 fn an_imported_volume_is_no_target_of_a_swap() {
     let path = "/compute/v2.1/servers/$servers/os-volume_attachments/$os-volume_attachments";
     let swap = format!("PUT {path} {}", json!({"volumeAttachment": {"volumeId": ID}}));
-    assert_guarded(with_imported_volume().ask("admin", &swap));
+    assert_guarded(with_imported_volume().call("admin", &swap));
 }
 
 #[test]
@@ -103,10 +106,12 @@ fn an_imported_rule_with_an_unknown_method_leaves_the_others_in_force() {
     let mut scene = Scene::default();
     let options = json!({"multi_factor_auth_enabled": true, "multi_factor_auth_rules": [["password", "totp"], ["mapped"]]});
     send(&mut scene, "user", &json!({"id": "u", "name": "ann", "domain_id": "default", "options": options}));
-    assert_eq!(scene.ask("admin", r#"PATCH /identity/v3/users/u {"user":{"password":"p"}}"#).status, 200);
+    assert_eq!(scene.call("admin", r#"PATCH /identity/v3/users/u {"user":{"password":"p"}}"#).status, 200);
     let identity = json!({"methods": ["password"], "password": {"user": {"id": "u", "password": "p"}}});
-    let answer = scene
-        .ask("nobody", &format!("POST /identity/v3/auth/tokens {}", json!({"auth": {"identity": identity}})));
+    let answer = scene.call(
+        "nobody",
+        &format!("POST /identity/v3/auth/tokens {}", json!({"auth": {"identity": identity}})),
+    );
     assert!(answer.status == 401 && answer.value()["receipt"].is_object());
 }
 
@@ -139,7 +144,7 @@ fn a_router_with_more_routes_than_it_could_get_can_lose_some() {
     let routes = Vec::from_iter((0..5002).map(route));
     send(&mut scene, "router", &json!({"id": ID, "project_id": "p", "routes": routes}));
     let body = json!({"router": {"routes": [route(0)]}});
-    let answer = scene.ask("admin", &format!("PUT /network/v2.0/routers/{ID}/remove_extraroutes {body}"));
+    let answer = scene.call("admin", &format!("PUT /network/v2.0/routers/{ID}/remove_extraroutes {body}"));
     assert_eq!(answer.value()["router"]["routes"].as_array().map(Vec::len), Some(5001), "{}", answer.status);
 }
 
@@ -151,5 +156,5 @@ fn a_user_of_single_sign_on_keeps_its_link() {
 
     let report = send(&mut scene, "user", &user).to_string();
     assert!(report.contains("link_claim"), "{report}");
-    assert_eq!(scene.ask("admin", "GET /identity/v3/users/u").value()["user"]["federated"], federated);
+    assert_eq!(scene.call("admin", "GET /identity/v3/users/u").value()["user"]["federated"], federated);
 }

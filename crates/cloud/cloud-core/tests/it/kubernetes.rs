@@ -11,7 +11,7 @@ fn play(driver: &str) {
         include_str!("../golden/kubernetes.txt").split("\n## ").find(|part| part.starts_with(driver));
     for line in script.unwrap().lines().skip(1).filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (request, expected) = line.split_once(" -> ").unwrap();
-        let answer = scene.ask("member", request);
+        let answer = scene.call("member", request);
         let (body, mut words) = (answer.value(), expected.split(' '));
         assert_eq!(answer.status.to_string(), words.next().unwrap(), "{line}\n{body}");
         for word in words {

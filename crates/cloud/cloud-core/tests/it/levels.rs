@@ -13,7 +13,7 @@ const NEWEST: u16 = CloudLevel::NEWEST as u16;
 /// A request of the host `node`, by this program's agent or by one that knows no levels.
 fn agent(w: &mut World, secret: &str, is_upgraded: bool, number: u8) -> Answer {
     let mut request = Request::new(Post, "/compute/agents/node/told");
-    request.dice = [number; 32];
+    request.random = [number; 32];
     request.headers.push(("x-auth-token".into(), secret.into()));
     request.headers.extend(is_upgraded.then(|| (HEADER.into(), NEWEST.to_string())));
     let facts = json!({
@@ -21,7 +21,7 @@ fn agent(w: &mut World, secret: &str, is_upgraded: bool, number: u8) -> Answer {
         "hypervisor": "QEMU", "version": 1,
     });
     request.body = json!({"host": facts}).to_string().into();
-    w.ask(0, request).expect("an answer")
+    w.send(0, request).expect("an answer")
 }
 
 fn lagging(w: &mut World) -> Value {
@@ -82,7 +82,7 @@ fn finalizing_gives_the_hosts_a_new_plan() {
     let desired = |w: &mut World| {
         let headers = [("x-auth-token", secret), (HEADER, level.as_str())];
         let request = w.request(Get, "/compute/agents/node/state", &headers, &Value::Null);
-        w.ask(0, request).expect("an answer").value()
+        w.send(0, request).expect("an answer").value()
     };
     let before = desired(&mut w);
     assert_eq!(finalize(&mut w).status, 200);

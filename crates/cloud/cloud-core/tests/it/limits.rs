@@ -12,7 +12,7 @@ fn a_user_who_asks_too_often_must_wait_and_others_need_not() {
     let mut w = World::with(1, Options { rate_limit_per_user: 2, ..Options::default() });
     let call = |w: &mut World, token: &str, method, path: &str, body: Value| {
         let request = w.request(method, path, &[("x-auth-token", token)], &body);
-        w.ask(0, request).unwrap()
+        w.send(0, request).unwrap()
     };
     let admin = w.admin.clone();
     let [eager, calm] = ["eager", "calm"].map(|name| {
@@ -39,7 +39,7 @@ fn a_body_that_nests_too_deeply_is_refused() {
     let mut scene = Scene::default();
     let mut create = |depth: usize| {
         let extra = format!("{}{}", "[".repeat(depth - 2), "]".repeat(depth - 2));
-        scene.ask(
+        scene.call(
             "admin",
             &format!(r#"POST /identity/v3/users {{"user":{{"name":"u{depth}","extra":{extra}}}}}"#),
         )

@@ -59,7 +59,7 @@ fn scene() -> (Scene, Vec<&'static str>) {
             continue;
         }
         let (request, name) = request.split_once(" => ").unwrap_or((request, ""));
-        let answer = scene.ask(user, request);
+        let answer = scene.call(user, request);
         assert!(answer.status < 300, "{line}: {}", String::from_utf8_lossy(&answer.body));
         if !name.is_empty() {
             let body = answer.value();
@@ -85,7 +85,7 @@ fn every_list_comes_in_pages_and_ends() {
             Some(_) => "start=2027-01-01&",
             None => "",
         };
-        let whole = scene.ask("admin", &format!("GET {path}?{query}"));
+        let whole = scene.call("admin", &format!("GET {path}?{query}"));
         if whole.status != 200 || !items(&whole).is_some_and(|all| all.first().is_some_and(Value::is_object))
         {
             continue;
@@ -96,7 +96,7 @@ fn every_list_comes_in_pages_and_ends() {
             let (mut all, mut seen) = (markers(&whole), Vec::new());
             let mut next = Some(format!("{path}?{query}limit=1"));
             while let Some(target) = next.filter(|_| seen.len() <= all.len()) {
-                let answer = scene.ask("admin", &format!("GET {target}"));
+                let answer = scene.call("admin", &format!("GET {target}"));
                 let page = markers(&answer);
                 let by_marker = page.last().map(|last| format!("{path}?{query}limit=1&marker={last}"));
                 next = if follows_links { next_link(&answer) } else { by_marker };
@@ -121,21 +121,21 @@ fn every_filter_is_obeyed_or_refused() {
         let (request, expected) = line.split_once(" ->").unwrap_or_else(|| panic!("no arrow in {line}"));
         let (user, target) = request.split_once(' ').unwrap();
         let answer =
-            scene.ask(user, &format!("GET{}{target}", if target.starts_with('@') { "" } else { " " }));
+            scene.call(user, &format!("GET{}{target}", if target.starts_with('@') { "" } else { " " }));
         let all = items(&answer).unwrap_or_default();
         let mut names: Vec<&str> = all.iter().filter_map(|item| item["name"].as_str()).collect();
         if !target.contains("sort") {
             names.sort_unstable();
         }
-        let seen = match expected.trim() {
+        let actual = match expected.trim() {
             _ if answer.status != 200 => answer.status.to_string(),
             "some" if !all.is_empty() => "some".to_owned(),
             count if count.starts_with('#') || names.len() < all.len() => format!("#{}", all.len()),
             _ => names.join(" "),
         };
         wrong.extend(
-            (seen != expected.trim())
-                .then(|| format!("{line}\n    gave {seen}: {:.150}", answer.value().to_string())),
+            (actual != expected.trim())
+                .then(|| format!("{line}\n    gave {actual}: {:.150}", answer.value().to_string())),
         );
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -154,12 +154,12 @@ fn a_marker_need_not_match_any_more() {
             "DELETE /volume/v3/$project/volumes/ID/metadata/m",
         ),
     ] {
-        let all = markers(&scene.ask("member", &format!("GET {list}")));
+        let all = markers(&scene.call("member", &format!("GET {list}")));
         assert!(all.len() > 1, "{list}");
         // Not the first: a list that begins anew would pass then.
         let last = all.last().unwrap();
-        assert!(scene.ask("member", &change.replace("ID", last)).status < 300, "{change}");
-        let rest = markers(&scene.ask("member", &format!("GET {list}&limit=9&marker={last}")));
+        assert!(scene.call("member", &change.replace("ID", last)).status < 300, "{change}");
+        let rest = markers(&scene.call("member", &format!("GET {list}&limit=9&marker={last}")));
         assert!(rest.is_empty(), "{list}");
     }
 }
@@ -170,7 +170,7 @@ fn usage_ends_now_and_its_pages_add_up() {
     let mut usage = |query: &str| {
         let path =
             "/compute/v2.1/os-simple-tenant-usage/$project?start=2027-01-01T01:00:00%2B01:00&end=2030-01-01";
-        scene.ask("member", &format!("GET {path}{query}")).value()["tenant_usage"].take()
+        scene.call("member", &format!("GET {path}{query}")).value()["tenant_usage"].take()
     };
     let (whole, first) = (usage(""), usage("&limit=1"));
     assert_eq!(whole["start"], "2027-01-01T00:00:00.000000");
@@ -184,8 +184,8 @@ fn a_server_shows_the_ingress_rules_of_its_groups() {
     let mut scene = Scene::default();
     let rule = r#"{"security_group_id":"$security-groups","direction":"ingress","protocol":"tcp","remote_group_id":"$security-groups"}"#;
     let made = format!(r#"POST /network/v2.0/security-group-rules {{"security_group_rule":{rule}}}"#);
-    assert_eq!(scene.ask("member", &made).status, 201);
-    let body = scene.ask("member", "GET /compute/v2.1/servers/$servers/os-security-groups").value();
+    assert_eq!(scene.call("member", &made).status, 201);
+    let body = scene.call("member", "GET /compute/v2.1/servers/$servers/os-security-groups").value();
     let [group] = &body["security_groups"].as_array().unwrap()[..] else { panic!("{body}") };
     assert_eq!(
         (group["id"].as_str(), &group["name"]),

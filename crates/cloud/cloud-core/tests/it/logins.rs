@@ -34,7 +34,7 @@ fn a_full_queue_of_hashes_tells_no_guess_from_the_right_password() {
     let mut login = |name, password: &str| {
         let body = json!({"auth": {"identity": World::password(name, password)}});
         let request = w.request(Post, "/v3/auth/tokens", &[], &body);
-        w.ask(0, request).map(|answer| answer.status)
+        w.send(0, request).map(|answer| answer.status)
     };
     let first_answer = (0..1000).find_map(|n| login("u", &format!("guess {n}")));
     assert_eq!(first_answer, Some(503));
@@ -56,7 +56,7 @@ fn whatever_is_wrong_sounds_and_costs_the_same() {
         &format!("/v3/users/{}", off.as_str().unwrap()),
         json!({"user": {"enabled": false}}),
     );
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     let mut tries = vec![("nobody", "x"), ("off", "pw"), ("u", "1"), ("u", "2"), ("u", "3")];
     // Locked out: the right one is wrong, too (CVE-2021-38155 told the difference).
     tries.extend([("u", "pw"), ("u", "4")]);
@@ -64,10 +64,10 @@ fn whatever_is_wrong_sounds_and_costs_the_same() {
         let before = w.hashed;
         let a = w.login(World::password(name, password), Value::Null);
         assert_eq!(w.hashed, before + 1, "{name} {password}");
-        said.push((a.status, a.body));
+        output.push((a.status, a.body));
     }
-    said.dedup();
-    assert_eq!((said.len(), said[0].0), (1, 401), "{said:?}");
+    output.dedup();
+    assert_eq!((output.len(), output[0].0), (1, 401), "{output:?}");
     w.now = w.now + Duration::from_secs(1801);
     assert_eq!(w.login(World::password("u", "pw"), Value::Null).status, 201);
     assert!(!user.is_empty());
@@ -110,7 +110,7 @@ fn a_token_ends_with_its_time_its_user_its_project_and_its_role() {
         &[("x-auth-token", &two), ("x-subject-token", &one)],
         &Value::Null,
     );
-    assert_eq!(w.ask(0, request).unwrap().status, 204);
+    assert_eq!(w.send(0, request).unwrap().status, 204);
     assert_eq!((status(&mut w, &one), status(&mut w, &two)), (401, 200));
     w.now = w.now + Duration::from_secs(3600);
     assert_eq!(status(&mut w, &two), 401);
@@ -141,6 +141,6 @@ fn a_token_is_checked_without_a_hash_by_any_member_alone() {
     // No answer of the leader would arrive.
     w.mute = true;
     let request = w.request(Get, "/v3/auth/system", &[("x-auth-token", &token)], &Value::Null);
-    assert_eq!(w.ask(1, request).map(|answer| answer.status), Some(200));
+    assert_eq!(w.send(1, request).map(|answer| answer.status), Some(200));
     assert_eq!(w.hashed, before);
 }

@@ -25,8 +25,8 @@ fn add(member: Member) -> Command {
 }
 
 pub fn run(w: &mut World, at: usize, command: &Command) -> Result<Response, Fault> {
-    let random = w.request(Post, "/", &[], &Value::Null).dice;
-    Response::of(&w.ask(at, command.request(random)).expect("an answer"))
+    let random = w.request(Post, "/", &[], &Value::Null).random;
+    Response::of(&w.send(at, command.request(random)).expect("an answer"))
 }
 
 #[track_caller]
@@ -36,8 +36,8 @@ pub fn refused(w: &mut World, command: &Command, why: &str) {
 }
 
 /// Gives what the leader then wants of the log.
-fn asks_to_join(w: &mut World, name: &str, node: u64) -> Vec<String> {
-    w.event(0, Event::JoinAsked { name: name.into(), node, addrs: Default::default() });
+fn request_join(w: &mut World, name: &str, node: u64) -> Vec<String> {
+    w.event(0, Event::JoinRequested { name: name.into(), node, addrs: Default::default() });
     std::mem::take(&mut w.log_changes)
 }
 
@@ -48,11 +48,11 @@ fn in_log(w: &mut World, names: &[&str]) {
 #[test]
 fn only_the_first_store_that_asks_under_an_added_name_joins() {
     let mut w = World::new(1);
-    assert!(asks_to_join(&mut w, "b", 7).is_empty());
+    assert!(request_join(&mut w, "b", 7).is_empty());
     run(&mut w, 0, &add(numbered(2))).unwrap();
-    assert!(asks_to_join(&mut w, "b", 7).is_empty(), "its record comes first");
-    assert!(asks_to_join(&mut w, "b", 8).is_empty());
-    assert_eq!(asks_to_join(&mut w, "b", 7), ["+b"]);
+    assert!(request_join(&mut w, "b", 7).is_empty(), "its record comes first");
+    assert!(request_join(&mut w, "b", 8).is_empty());
+    assert_eq!(request_join(&mut w, "b", 7), ["+b"]);
     refused(&mut w, &add(numbered(2)), "remove it first");
 }
 
@@ -60,10 +60,10 @@ fn only_the_first_store_that_asks_under_an_added_name_joins() {
 fn a_store_is_retired_only_when_it_has_left_the_log() {
     let mut w = World::new(1);
     run(&mut w, 0, &add(numbered(2))).unwrap();
-    asks_to_join(&mut w, "b", 7);
+    request_join(&mut w, "b", 7);
     in_log(&mut w, &["a", "b"]);
     run(&mut w, 0, &Command::Remove("b".into())).unwrap();
-    assert_eq!(asks_to_join(&mut w, "b", 7), ["-b"]);
+    assert_eq!(request_join(&mut w, "b", 7), ["-b"]);
     assert!(!w.members[0].is_retired(7));
     in_log(&mut w, &["a"]);
     assert!(w.members[0].is_retired(7) && w.members[0].membership().members.len() == 1);
@@ -110,7 +110,7 @@ fn no_client_can_send_a_command() {
         let mut request =
             Request { port_of: "identity".into(), path: path.into(), ..add(numbered(2)).request([3; 32]) };
         request.headers.push(("x-auth-token".into(), w.admin.clone()));
-        assert!(matches!(w.ask(0, request).unwrap().status, 404 | 405), "{path}");
+        assert!(matches!(w.send(0, request).unwrap().status, 404 | 405), "{path}");
     }
 }
 
@@ -145,7 +145,7 @@ fn the_leader_hears_of_an_upload_at_another_member_until_its_image_is_deleted() 
     let (path, admin) = (format!("/image/v2/images/{}", image["id"].as_str().unwrap()), w.admin.clone());
     let headers = [("x-auth-token", admin.as_str()), ("content-type", "application/octet-stream")];
     let request = w.request(Put, &format!("{path}/file"), &headers, &Value::Null);
-    let Some(Flow::Store { ticket, .. }) = Flow::take(&mut w.ask(1, request).unwrap()) else {
+    let Some(Flow::Store { ticket, .. }) = Flow::take(&mut w.send(1, request).unwrap()) else {
         panic!("no upload")
     };
     run(&mut w, 1, &Command::ReportUpload(ticket.clone())).unwrap();
@@ -162,7 +162,7 @@ fn an_agents_report_does_not_outlive_its_leader() {
     let headers = [("x-auth-token", made["agent"]["secret"].as_str().unwrap()), (levels::HEADER, "2")];
     let request = w.request(Post, "/compute/agents/node/told", &headers, &json!({}));
     w.mute = true;
-    assert!(w.ask(1, request).is_none());
+    assert!(w.send(1, request).is_none());
     w.elect(2);
     assert_eq!(w.late().unwrap().status, 503);
 }

@@ -12,16 +12,16 @@ const RECORDED: &str = include_str!("../golden/network.jsonl");
 const SCENARIO: &str = include_str!("../golden/network.txt");
 const NOTHING: &str = "00000000-0000-4000-8000-00000000000f";
 
-fn ask(w: &mut World, token: &str, method: &str, target: &str, body: &Value) -> Answer {
+fn request(w: &mut World, token: &str, method: &str, target: &str, body: &Value) -> Answer {
     let headers = [("x-auth-token", token)];
     let headers = if token == "nobody" { &headers[..0] } else { &headers[..] };
     w.now = w.now + std::time::Duration::from_micros(10);
     let mut request = w.request(Method::parse(method).unwrap(), target, headers, body);
     request.port_of = "network".into();
-    w.ask(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
+    w.send(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
 }
 fn ok(w: &mut World, token: &str, method: &str, target: &str, body: Value) -> Value {
-    let answer = ask(w, token, method, target, &body);
+    let answer = request(w, token, method, target, &body);
     assert!(answer.status < 300, "{method} {target}: {}", answer.value());
     answer.value()
 }
@@ -67,12 +67,12 @@ fn answers_have_the_form_of_stocks() {
     }
     let mut wrong = Vec::new();
     for line in SCENARIO.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
-        let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
-        let words: Vec<&str> = asks.splitn(5, ' ').collect();
+        let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
+        let words: Vec<&str> = request_line.splitn(5, ' ').collect();
         let [who, method, target, status, ref rest @ ..] = words[..] else { panic!("{line}") };
         let (status, kind) = status.split_once(':').unwrap_or((status, ""));
         let body = rest.first().map_or(Value::Null, |b| serde_json::from_str(&filled(b, &ids)).unwrap());
-        let answer = ask(&mut w, filled(who, &ids).as_str(), method, &filled(target, &ids), &body);
+        let answer = request(&mut w, filled(who, &ids).as_str(), method, &filled(target, &ids), &body);
         let (ours, status) = (answer.value(), status.parse::<u64>().unwrap());
         let is_kind = kind.is_empty() || ours["NeutronError"]["type"] == kind;
         if u64::from(answer.status) != status || !is_kind {
@@ -80,15 +80,15 @@ fn answers_have_the_form_of_stocks() {
             continue;
         }
         if !name.is_empty() {
-            let thing = ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null);
-            ids.insert(name.to_owned(), thing["id"].as_str().unwrap_or_default().to_owned());
+            let resource = ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null);
+            ids.insert(name.to_owned(), resource["id"].as_str().unwrap_or_default().to_owned());
         }
         let key = (format!("{method} {}", template(target)), status);
         unseen.remove(&key);
         // (No request for several networks was recorded. Each of them has the form of a single one.)
         let ours = match body["networks"].as_array().filter(|_| status == 201) {
-            Some(asked) => {
-                assert_eq!(ours["networks"].as_array().map(Vec::len), Some(asked.len()));
+            Some(requested) => {
+                assert_eq!(ours["networks"].as_array().map(Vec::len), Some(requested.len()));
                 json!({"network": ours["networks"][0]})
             }
             None => ours,
@@ -185,7 +185,7 @@ fn a_routers_routes_are_bounded_over_all_requests() {
     let mut add = |batch: u32| {
         let route = |n: u32| json!({"destination": format!("172.16.{}.{}/32", batch * 4 + n / 250, n % 250), "nexthop": "10.1.0.99"});
         let body = json!({"router": {"routes": Vec::from_iter((0..1000).map(route))}});
-        scene.ask("member", &format!("PUT /network/v2.0/routers/$routers/add_extraroutes {body}")).status
+        scene.call("member", &format!("PUT /network/v2.0/routers/$routers/add_extraroutes {body}")).status
     };
     assert_eq!([0, 1, 2, 3, 4, 5].map(&mut add), [200, 200, 200, 200, 200, 400]);
 }

@@ -15,7 +15,7 @@ fn play(scene: &mut Scene, script: &str) -> Value {
             panic!("{line}")
         };
         let root = if rest.starts_with('/') { "" } else { "/network/v2.0/" };
-        let answer = scene.ask(user, &format!("{method} {root}{rest}"));
+        let answer = scene.call(user, &format!("{method} {root}{rest}"));
         last = answer.value();
         assert_eq!(answer.status.to_string(), status, "{line}: {last}");
         if !name.is_empty() {

@@ -6,9 +6,9 @@ use hostnet_core::plan::{Subport, Wire};
 use serde_json::{Value, json};
 
 #[track_caller]
-fn ask(s: &mut Scene, user: &str, line: &str, body: Value, status: u16) -> Value {
+fn request(s: &mut Scene, user: &str, line: &str, body: Value, status: u16) -> Value {
     let (method, path) = line.split_once(' ').unwrap();
-    let answer = s.ask(user, &format!("{method} /network/v2.0/{path} {body}"));
+    let answer = s.call(user, &format!("{method} /network/v2.0/{path} {body}"));
     assert_eq!(answer.status, status, "{line} {body}: {}", answer.value());
     answer.value()
 }
@@ -17,12 +17,12 @@ fn ask(s: &mut Scene, user: &str, line: &str, body: Value, status: u16) -> Value
 #[track_caller]
 fn make(s: &mut Scene, user: &str, kind: &str, fields: Value, status: u16) -> Value {
     let path = if kind.contains("group") { kind.replace('_', "-") } else { kind.to_owned() };
-    let mut body = ask(s, user, &format!("POST {path}s"), json!({kind: fields}), status);
+    let mut body = request(s, user, &format!("POST {path}s"), json!({kind: fields}), status);
     if status == 201 { body[kind].take() } else { body["NeutronError"]["type"].take() }
 }
 
-fn id(thing: &Value) -> &str {
-    thing["id"].as_str().unwrap()
+fn id(resource: &Value) -> &str {
+    resource["id"].as_str().unwrap()
 }
 
 fn vlan(physical: &str, id: Option<i64>) -> Value {
@@ -71,7 +71,7 @@ fn a_flat_networks_guests_lose_their_tags_while_its_wire_has_a_vlan_network() {
     assert!(!planned(s, id(&port)).unwrap().is_untagged);
     let tagged = make(s, "admin", "network", vlan("wire", Some(7)), 201);
     assert!(planned(s, id(&port)).unwrap().is_untagged);
-    ask(s, "admin", &format!("DELETE networks/{}", id(&tagged)), Value::Null, 204);
+    request(s, "admin", &format!("DELETE networks/{}", id(&tagged)), Value::Null, 204);
     assert!(!planned(s, id(&port)).unwrap().is_untagged);
 }
 
@@ -91,8 +91,8 @@ fn a_server_goes_to_no_host_that_lacks_the_wire_of_its_vlan() {
     for card in [json!({"uuid": network["id"]}), json!({"port": port["id"]})] {
         let server = json!({"name": "s", "flavorRef": flavor, "imageRef": "$images", "networks": [card]});
         let made =
-            s.ask("admin", &format!("POST /compute/v2.1/servers {}", json!({"server": server}))).value();
-        let shown = s.ask("admin", &format!("GET /compute/v2.1/servers/{}", id(&made["server"]))).value();
+            s.call("admin", &format!("POST /compute/v2.1/servers {}", json!({"server": server}))).value();
+        let shown = s.call("admin", &format!("GET /compute/v2.1/servers/{}", id(&made["server"]))).value();
         let fault = shown["server"]["fault"]["message"].as_str().unwrap_or_default();
         assert!(fault.ends_with("0 on the physical network wire."), "{shown}");
     }
@@ -122,7 +122,7 @@ fn projects_take_their_own_ranges_then_shared_ones_then_vxlan() {
     assert!(format!("{wires:?}").starts_with(r#"[Vlan("wire", 20), Vlan("wire", 11), Vxlan("#), "{wires:?}");
     let path = format!("network_segment_ranges/{}", id(&shared));
     let grown =
-        ask(s, "admin", &format!("PUT {path}"), json!({"network_segment_range": {"maximum": 12}}), 200);
+        request(s, "admin", &format!("PUT {path}"), json!({"network_segment_range": {"maximum": 12}}), 200);
     assert_eq!(grown["network_segment_range"]["available"], json!([12]));
     assert_eq!(grown["network_segment_range"]["used"]["11"], s.names["$project"]);
 }
@@ -132,7 +132,7 @@ fn subports_follow_their_parent_and_go_with_no_other() {
     let s = &mut Scene::default();
     let [parent, subport] = ["$trunk-parent", "$subport"].map(|name| s.names[name].clone());
     let change = |s: &mut Scene, port: &str, fields: Value, status| {
-        ask(s, "admin", &format!("PUT ports/{port}"), json!({"port": fields}), status)
+        request(s, "admin", &format!("PUT ports/{port}"), json!({"port": fields}), status)
     };
     assert_eq!(planned(s, &subport), None);
     change(s, &parent, json!({"binding:host_id": "node"}), 200);
@@ -147,13 +147,13 @@ fn subports_follow_their_parent_and_go_with_no_other() {
     change(s, &parent, json!({"device_owner": "network:dhcp"}), 409);
     let attach = json!({"interfaceAttachment": {"port_id": subport}});
     assert!(
-        s.ask("member", &format!("POST /compute/v2.1/servers/$servers/os-interface {attach}")).status >= 400
+        s.call("member", &format!("POST /compute/v2.1/servers/$servers/os-interface {attach}")).status >= 400
     );
-    ask(s, "member", "PUT routers/$routers/add_router_interface", json!({"port_id": parent}), 409);
+    request(s, "member", "PUT routers/$routers/add_router_interface", json!({"port_id": parent}), 409);
 
-    ask(s, "member", "DELETE trunks/$trunks", Value::Null, 204);
+    request(s, "member", "DELETE trunks/$trunks", Value::Null, 204);
     assert!(planned(s, &subport).is_none() && !planned(s, &parent).unwrap().is_untagged);
-    ask(s, "member", &format!("DELETE ports/{subport}"), Value::Null, 204);
+    request(s, "member", &format!("DELETE ports/{subport}"), Value::Null, 204);
 }
 
 #[test]
@@ -181,12 +181,12 @@ fn subports_move_with_a_server_and_outlive_it() {
 fn the_owner_of_a_network_cannot_take_its_guests_ports_into_a_trunk() {
     let s = &mut Scene::default();
     let grant = json!({"object_type": "network", "object_id": "$spare", "action": "access_as_shared", "target_tenant": "^project"});
-    ask(s, "member", "POST rbac-policies", json!({"rbac_policy": grant}), 201);
+    request(s, "member", "POST rbac-policies", json!({"rbac_policy": grant}), 201);
     let foreign = make(s, "stranger", "port", json!({"network_id": "$spare"}), 201);
     make(s, "member", "trunk", json!({"port_id": foreign["id"]}), 403);
     let subports =
         json!({"sub_ports": [{"port_id": foreign["id"], "segmentation_type": "vlan", "segmentation_id": 9}]});
-    ask(s, "member", "PUT trunks/$trunks/add_subports", subports, 403);
+    request(s, "member", "PUT trunks/$trunks/add_subports", subports, 403);
 }
 
 #[test]
@@ -199,23 +199,23 @@ fn a_port_has_stateless_groups_or_stateful_ones() {
         r#"POST /compute/v2.1/servers/$servers/action {{"addSecurityGroup":{{"name":"{}"}}}}"#,
         id(&group)
     );
-    assert_eq!(s.ask("member", &join).status, 409);
+    assert_eq!(s.call("member", &join).status, 409);
     let port =
         json!({"network_id": "$networks", "security_groups": [group["id"]], "binding:host_id": "node"});
     let port = make(s, "admin", "port", port, 201);
     assert!(planned(s, id(&port)).unwrap().is_stateless);
     let (update, body) =
         (format!("PUT security-groups/{}", id(&group)), json!({"security_group": {"stateful": true}}));
-    ask(s, "member", &update, body.clone(), 409);
-    ask(s, "member", &format!("DELETE ports/{}", id(&port)), Value::Null, 204);
-    assert_eq!(ask(s, "member", &update, body, 200)["security_group"]["stateful"], true);
+    request(s, "member", &update, body.clone(), 409);
+    request(s, "member", &format!("DELETE ports/{}", id(&port)), Value::Null, 204);
+    assert_eq!(request(s, "member", &update, body, 200)["security_group"]["stateful"], true);
 }
 
 #[test]
 fn new_groups_get_the_default_rules_of_their_kind() {
     let s = &mut Scene::default();
     let kind = "default_security_group_rule";
-    let egress = ask(
+    let egress = request(
         s,
         "member",
         "GET default-security-group-rules?direction=egress&used_in_default_sg=true",
@@ -223,7 +223,7 @@ fn new_groups_get_the_default_rules_of_their_kind() {
         200,
     );
     for rule in egress[format!("{kind}s")].as_array().unwrap() {
-        ask(s, "admin", &format!("DELETE default-security-group-rules/{}", id(rule)), Value::Null, 204);
+        request(s, "admin", &format!("DELETE default-security-group-rules/{}", id(rule)), Value::Null, 204);
     }
     let ssh = json!({"direction": "ingress", "protocol": "tcp", "port_range_min": 22, "port_range_max": 22, "remote_group_id": "PARENT"});
     make(s, "admin", kind, ssh.clone(), 201);
@@ -232,7 +232,7 @@ fn new_groups_get_the_default_rules_of_their_kind() {
     let group = make(s, "admin", "security_group", json!({"name": "g", "project_id": "new"}), 201);
     let [rule] = &group["security_group_rules"].as_array().unwrap()[..] else { panic!("{group}") };
     assert_eq!((&rule["port_range_min"], &rule["remote_group_id"]), (&json!(22), &group["id"]));
-    let first = ask(s, "admin", "GET security-groups?project_id=new&name=default", Value::Null, 200);
+    let first = request(s, "admin", "GET security-groups?project_id=new&name=default", Value::Null, 200);
     let rules = first["security_groups"][0]["security_group_rules"].as_array().unwrap();
     assert!(
         rules.len() == 2 && rules.iter().all(|r| r["direction"] == "ingress" && r["protocol"].is_null()),
@@ -247,8 +247,8 @@ fn a_ports_name_reaches_the_hosts_of_its_network() {
     for wrong in ["a_b", "-a", "a.b", "a.example.org.", "a b", &"a".repeat(64)] {
         make(s, "member", "port", named(wrong, "$networks"), 400);
     }
-    ask(s, "member", "PUT networks/$networks", json!({"network": {"dns_domain": "example.org"}}), 400);
-    ask(s, "member", "PUT networks/$networks", json!({"network": {"dns_domain": "Example.org."}}), 200);
+    request(s, "member", "PUT networks/$networks", json!({"network": {"dns_domain": "example.org"}}), 400);
+    request(s, "member", "PUT networks/$networks", json!({"network": {"dns_domain": "Example.org."}}), 200);
     let port = make(s, "member", "port", named("DB.example.org.", "$networks"), 201);
     assert_eq!(port["dns_assignment"][0]["fqdn"], "db.example.org.");
     let network = json!({"id": s.names["$networks"]});
@@ -264,7 +264,7 @@ fn a_ports_name_reaches_the_hosts_of_its_network() {
 fn only_null_or_an_empty_object_removes_a_gateway() {
     for (info, status) in [(json!({"qos_policy_id": null}), 400), (json!({}), 200), (Value::Null, 200)] {
         let body = json!({"router": {"external_gateway_info": info}});
-        let answer = ask(&mut Scene::default(), "member", "PUT routers/$routers", body, status);
+        let answer = request(&mut Scene::default(), "member", "PUT routers/$routers", body, status);
         assert!(answer["router"]["external_gateway_info"].is_null());
     }
 }
@@ -282,7 +282,7 @@ fn all_of_it_waits_for_its_format_level() {
         ("security-groups", json!({"security_group": {"stateful": false}})),
         ("default-security-group-rules", json!({"default_security_group_rule": {"direction": "ingress"}})),
     ] {
-        let answer = s.ask("admin", &format!("POST /network/v2.0/{path} {body}"));
+        let answer = s.call("admin", &format!("POST /network/v2.0/{path} {body}"));
         assert!(
             answer.status >= 400 && answer.value().to_string().contains("finalize"),
             "{body}: {}",

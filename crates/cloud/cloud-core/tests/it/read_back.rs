@@ -88,9 +88,9 @@ impl Write {
     /// shown instead, or the refusal.
     fn lost_fields(&self) -> Result<Vec<(String, Value)>, Value> {
         let mut scene = Scene::default();
-        let mut answer = scene.ask("member", &self.line());
+        let mut answer = scene.call("member", &self.line());
         if answer.status >= 400 {
-            answer = scene.ask("admin", &self.line());
+            answer = scene.call("admin", &self.line());
         }
         if answer.status >= 400 {
             return Err(answer.value());
@@ -107,7 +107,7 @@ impl Write {
             _ => self.path.clone(),
         };
         let minor = self.verb.trim_start_matches(char::is_alphabetic);
-        let read = scene.ask("admin", &format!("GET{minor} {path}"));
+        let read = scene.call("admin", &format!("GET{minor} {path}"));
         // Some resources have no address that follows from their id. Then the response stands for them.
         let has_address = self.method() != Method::Post || path != self.path;
         let shown = if has_address && read.status == 200 { self.unwrapped(read.value()) } else { response };

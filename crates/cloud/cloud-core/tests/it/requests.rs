@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 /// Sends `METHOD[@minor] path` with a body, and returns the response's body.
 #[track_caller]
 pub fn call(scene: &mut Scene, user: &str, line: &str, body: Value, status: u16) -> Value {
-    let answer = scene.ask(user, &format!("{line} {body}"));
+    let answer = scene.call(user, &format!("{line} {body}"));
     assert_eq!(answer.status, status, "{line} {body}: {}", answer.value());
     answer.value()
 }

@@ -2,7 +2,7 @@
 
 use cloud_core::fuzz::Scene;
 use cloud_state::compute::{Hosts, VmState};
-use cloud_state::jobs::{Job, Order, Outcome};
+use cloud_state::jobs::{Job, JobOutcome, JobSpec};
 use cloud_state::volume::{RestorePhase, Status};
 use cloud_state::{Options, State};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ const VOLUME: &str = "/volume/v3/$project/volumes/$os-volume_attachments";
 const RESTORES: &str = "/compute/operator/restores";
 
 fn act(scene: &mut Scene, action: &str) -> u16 {
-    scene.ask("admin", &format!("POST {SERVER}/action {action}")).status
+    scene.call("admin", &format!("POST {SERVER}/action {action}")).status
 }
 
 fn stopped() -> Scene {
@@ -32,15 +32,15 @@ fn request(dry_run: bool) -> String {
 
 /// Gives the restore's id.
 fn begin(scene: &mut Scene) -> String {
-    let answer = scene.ask("admin", &request(false));
+    let answer = scene.call("admin", &request(false));
     assert_eq!(answer.status, 200, "{}", answer.value());
     answer.value()["restore"]["id"].as_str().unwrap().to_owned()
 }
 
 /// The server's task state and the volume's status, as their owner sees them.
 fn shown(scene: &mut Scene) -> Value {
-    let server = scene.ask("member", &format!("GET {SERVER}")).value();
-    let volume = scene.ask("member", &format!("GET {VOLUME}")).value();
+    let server = scene.call("member", &format!("GET {SERVER}")).value();
+    let volume = scene.call("member", &format!("GET {VOLUME}")).value();
     json!([server["server"]["OS-EXT-STS:task_state"], volume["volume"]["status"]])
 }
 
@@ -58,14 +58,14 @@ fn a_server_whose_guest_has_memory_or_work_is_refused() {
         for action in actions {
             assert!(act(&mut scene, action) < 300, "{action}");
         }
-        assert_eq!(scene.ask("admin", &request(false)).status, 409, "{actions:?}");
+        assert_eq!(scene.call("admin", &request(false)).status, 409, "{actions:?}");
         assert_eq!(shown(&mut scene)[1], "in-use");
     }
 
     let mut starting = stopped();
     starting.has_agent = false;
     act(&mut starting, r#"{"os-start":null}"#);
-    assert_eq!(starting.ask("admin", &request(false)).status, 409);
+    assert_eq!(starting.call("admin", &request(false)).status, 409);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_volume_is_refused_unless_its_server_is_held_with_it() {
     let mut scene = stopped();
     for volume in ["^os-volume_attachments", "$held"] {
         let body = json!({"name": "k", "servers": ["$servers"], "disks": [volume]});
-        assert_eq!(scene.ask("admin", &format!("POST {RESTORES} {body}")).status, 409, "{volume}");
+        assert_eq!(scene.call("admin", &format!("POST {RESTORES} {body}")).status, 409, "{volume}");
     }
     assert_eq!(shown(&mut scene), json!([null, "in-use"]));
 }
@@ -81,7 +81,7 @@ fn a_volume_is_refused_unless_its_server_is_held_with_it() {
 #[test]
 fn nothing_else_happens_until_the_drafts_are_swapped_in() {
     let mut scene = stopped();
-    assert_eq!(scene.ask("admin", &request(true)).status, 200);
+    assert_eq!(scene.call("admin", &request(true)).status, 200);
     assert_eq!(shown(&mut scene), json!([null, "in-use"]), "a dry run holds nothing");
 
     let id = begin(&mut scene);
@@ -97,18 +97,18 @@ fn nothing_else_happens_until_the_drafts_are_swapped_in() {
         r#"POST /volume/v3/$project/snapshots {"snapshot":{"volume_id":"$os-volume_attachments","force":true}}"#.into(),
         request(false),
     ] {
-        assert!(matches!(scene.ask("admin", &line).status, 400 | 409), "{line}");
+        assert!(matches!(scene.call("admin", &line).status, 400 | 409), "{line}");
     }
 
     assert_eq!(
-        scene.ask("admin", &format!(r#"POST {RESTORES}/{id}/swap {{"draft_ids":["a"]}}"#)).status,
+        scene.call("admin", &format!(r#"POST {RESTORES}/{id}/swap {{"draft_ids":["a"]}}"#)).status,
         400
     );
     assert_eq!(
-        scene.ask("admin", &format!(r#"POST {RESTORES}/{id}/swap {{"draft_ids":["a","b"]}}"#)).status,
+        scene.call("admin", &format!(r#"POST {RESTORES}/{id}/swap {{"draft_ids":["a","b"]}}"#)).status,
         200
     );
-    assert_eq!(scene.ask("admin", &format!("GET {RESTORES}/{id}")).value()["restore"]["status"], "done");
+    assert_eq!(scene.call("admin", &format!("GET {RESTORES}/{id}")).value()["restore"]["status"], "done");
     assert_eq!(shown(&mut scene), json!([null, "in-use"]));
     assert_eq!(act(&mut scene, r#"{"os-start":null}"#), 202);
 }
@@ -117,20 +117,20 @@ fn nothing_else_happens_until_the_drafts_are_swapped_in() {
 fn a_free_volume_cannot_be_attached_or_deleted_until_its_restore_is_cancelled() {
     let mut scene = stopped();
     let answer =
-        scene.ask("admin", &format!(r#"POST {RESTORES} {{"name":"k","disks":["$volumes"]}}"#)).value();
+        scene.call("admin", &format!(r#"POST {RESTORES} {{"name":"k","disks":["$volumes"]}}"#)).value();
     let restore = format!("{RESTORES}/{}", answer["restore"]["id"].as_str().unwrap());
     let attach =
         format!(r#"POST {SERVER}/os-volume_attachments {{"volumeAttachment":{{"volumeId":"$volumes"}}}}"#);
 
-    assert_eq!(scene.ask("member", &attach).status, 400);
+    assert_eq!(scene.call("member", &attach).status, 400);
     assert_eq!(
-        scene.ask("admin", "DELETE /volume/v3/$project/volumes/$volumes?cascade=1&force=1").status,
+        scene.call("admin", "DELETE /volume/v3/$project/volumes/$volumes?cascade=1&force=1").status,
         400
     );
 
-    assert_eq!(scene.ask("admin", &format!("DELETE {restore}")).status, 200);
-    assert_eq!(scene.ask("admin", &format!(r#"POST {restore}/swap {{"draft_ids":["a"]}}"#)).status, 409);
-    assert_eq!(scene.ask("member", &attach).status, 200);
+    assert_eq!(scene.call("admin", &format!("DELETE {restore}")).status, 200);
+    assert_eq!(scene.call("admin", &format!(r#"POST {restore}/swap {{"draft_ids":["a"]}}"#)).status, 409);
+    assert_eq!(scene.call("member", &attach).status, 200);
 }
 
 fn statuses(scene: &Scene, state: &State) -> (VmState, bool, Status) {
@@ -145,19 +145,19 @@ fn a_silent_client_loses_its_hold_and_its_drafts() {
     let id = begin(&mut scene);
     let mut state = scene.state().clone();
     let began = state.volume.restores.get(&id).unwrap().since.utime();
-    let keep_house = |state: &mut State, seconds: u64| {
+    let housekeeping = |state: &mut State, seconds: u64| {
         let now = began + Duration::from_secs(seconds);
-        cloud_compute::keep_house(state, &Hosts::default(), Options::default().host_failure, now);
+        cloud_compute::housekeeping(state, &Hosts::default(), Options::default().host_failure, now);
     };
 
-    keep_house(&mut state, 59);
+    housekeeping(&mut state, 59);
     assert_eq!(statuses(&scene, &state), (VmState::Stopped, true, Status::Restoring));
 
-    keep_house(&mut state, 61);
+    housekeeping(&mut state, 61);
     assert_eq!(statuses(&scene, &state), (VmState::Stopped, false, Status::InUse));
-    let order = format!("{:?}", state.volume.restores.get(&id).unwrap().order());
-    assert!(order.starts_with("Some(Delete"), "{order}");
-    assert!(order.contains("_disk.loligo-restore-"), "{order}");
+    let job = format!("{:?}", state.volume.restores.get(&id).unwrap().job());
+    assert!(job.starts_with("Some(Delete"), "{job}");
+    assert!(job.contains("_disk.loligo-restore-"), "{job}");
 }
 
 #[test]
@@ -168,26 +168,31 @@ fn a_swap_goes_on_through_failures_and_a_refusal_halfway_is_an_error() {
     let mut restore = state.volume.restores.get(&id).unwrap().clone();
     restore.phase = RestorePhase::Swapping;
     for disk in &mut restore.disks {
-        disk.draft_id = Some("a".into());
+        disk.staging_id = Some("a".into());
     }
     let now = restore.since.utime() + Duration::from_secs(86_400);
     state.volume.restores.put(restore);
-    let finish = |state: &mut State, outcome: Outcome| {
-        let order = Order::Volume(state.volume.restores.get(&id).unwrap().order().unwrap());
-        (cloud_compute::SERVICE.finished)(state, now, &Job { key: format!("restore/{id}"), order }, &outcome);
+    let finish = |state: &mut State, outcome: JobOutcome| {
+        let job = JobSpec::Volume(state.volume.restores.get(&id).unwrap().job().unwrap());
+        (cloud_compute::SERVICE.finished)(
+            state,
+            now,
+            &Job { key: format!("restore/{id}"), spec: job },
+            &outcome,
+        );
     };
 
-    finish(&mut state, Outcome::Failed { why: "Ceph is down".into(), again: true });
-    cloud_compute::keep_house(&mut state, &Hosts::default(), Options::default().host_failure, now);
+    finish(&mut state, JobOutcome::Failed { why: "Ceph is down".into(), again: true });
+    cloud_compute::housekeeping(&mut state, &Hosts::default(), Options::default().host_failure, now);
     assert_eq!(statuses(&scene, &state), (VmState::Stopped, true, Status::Restoring));
 
-    finish(&mut state, Outcome::Done);
-    finish(&mut state, Outcome::Failed { why: "it is in use".into(), again: false });
+    finish(&mut state, JobOutcome::Done);
+    finish(&mut state, JobOutcome::Failed { why: "it is in use".into(), again: false });
     assert_eq!(statuses(&scene, &state), (VmState::Error, false, Status::ErrorRestoring));
 }
 
 #[test]
 fn a_restore_waits_for_its_format_level() {
-    let refusal = Scene::at_first_level().ask("admin", &request(false));
+    let refusal = Scene::at_first_level().call("admin", &request(false));
     assert!(refusal.value().to_string().contains("format level 4"), "{}", refusal.value());
 }

@@ -13,7 +13,7 @@ pub fn all() -> Vec<String> {
 pub fn expect(user: &str, lines: impl IntoIterator<Item = impl AsRef<str>>, is_right: fn(u16) -> bool) {
     let (mut wrong, mut count) = (Vec::new(), 0);
     for line in lines {
-        let answer = Scene::default().ask(user, line.as_ref());
+        let answer = Scene::default().call(user, line.as_ref());
         if !is_right(answer.status) {
             let body = String::from_utf8_lossy(&answer.body);
             wrong.push(format!("{user}: {}\n    {} {body:.150}", line.as_ref(), answer.status));
@@ -154,7 +154,7 @@ fn no_list_shows_a_thing_of_another_project() {
             "volume_id=^volumes",
         ] {
             let line = format!("{}?{query}", line.split('?').next().unwrap());
-            let body = scene.ask("member", &line).value().to_string();
+            let body = scene.call("member", &line).value().to_string();
             // (Links repeat the query.)
             let shown = foreign.iter().find(|(name, id)| body.contains(id) && !query.contains(name));
             assert_eq!(shown, None, "{line}");

@@ -37,7 +37,7 @@ fn a_projects_admin_gets_what_a_member_gets() {
     });
     let (mut refused, step) = (0, if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 11 });
     for line in own.iter().cloned().chain(foreign).chain(of_identity()).step_by(step) {
-        let [admin, member] = ["admin", "member"].map(|user| scoped().ask(user, &line).status);
+        let [admin, member] = ["admin", "member"].map(|user| scoped().call(user, &line).status);
         // Key pairs and a user's own quota belong to the user who made them.
         assert!(admin == member || admin >= 400 && member < 400, "{line}: {admin}, not {member}");
         refused += usize::from(admin == 403);
@@ -51,7 +51,7 @@ fn its_lists_show_no_other_project() {
     let foreign = scene.names["^project"].clone();
     for line in crate::routes::all().iter().filter(|l| l.starts_with("GET") && !l.contains("/agents/")) {
         let line = format!("{}?all_tenants=1&all_projects=1", line.split('?').next().unwrap());
-        assert!(!scene.ask("admin", &line).value().to_string().contains(&foreign), "{line}");
+        assert!(!scene.call("admin", &line).value().to_string().contains(&foreign), "{line}");
     }
 }
 
@@ -60,15 +60,15 @@ fn the_administrators_project_and_the_system_rule_the_cloud() {
     let mut scene = scoped();
     let calls =
         ["GET /identity/v3/users", "GET /compute/v2.1/os-hypervisors", "GET /image/v2/images/^images"];
-    assert_eq!(calls.map(|line| scene.ask("admin", line).status), [403, 403, 404]);
-    assert_eq!(scene.ask("admin", "DELETE /image/v2/images/$queued").status, 204);
+    assert_eq!(calls.map(|line| scene.call("admin", line).status), [403, 403, 404]);
+    assert_eq!(scene.call("admin", "DELETE /image/v2/images/$queued").status, 204);
     scene.login("admin", "admin");
-    assert_eq!(calls.map(|line| scene.ask("admin", line).status), [200; 3]);
+    assert_eq!(calls.map(|line| scene.call("admin", line).status), [200; 3]);
     let identity = json!({"methods": ["token"], "token": {"id": scene.names["admin"]}});
     let login = json!({"auth": {"identity": identity, "scope": {"system": {"all": true}}}});
-    let answer = scene.ask("nobody", &format!("POST /identity/v3/auth/tokens {login}"));
+    let answer = scene.call("nobody", &format!("POST /identity/v3/auth/tokens {login}"));
     scene.names.insert("admin".into(), answer.header("x-subject-token").unwrap().into());
-    assert_eq!(calls.map(|line| scene.ask("admin", line).status), [200; 3]);
+    assert_eq!(calls.map(|line| scene.call("admin", line).status), [200; 3]);
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn a_shelved_server_does_not_wait_for_checksums() {
             assert_eq!(image[field].is_string(), has_checksums, "{field} of {name}");
         }
 
-        let download = scene.ask("admin", &format!("GET /image/v2/images/{}/file", id_of(&image)));
+        let download = scene.call("admin", &format!("GET /image/v2/images/{}/file", id_of(&image)));
         assert_eq!(download.header("content-md5").is_some(), has_checksums);
     }
 }

@@ -19,7 +19,7 @@ fn with_provider(settings: &[(&str, &str)]) -> World {
 fn send_token(w: &mut World) -> Answer {
     let path = "/v3/OS-FEDERATION/identity_providers/sso/protocols/openid/auth";
     let request = w.request(Post, path, &[("authorization", "Bearer token")], &Value::Null);
-    w.ask(0, request).unwrap()
+    w.send(0, request).unwrap()
 }
 
 fn log_in(w: &mut World, claims: Value) -> Answer {

@@ -4,18 +4,18 @@
 use crate::world::World;
 use cloud_core::CloudEvent;
 use cloud_core::image::{self, Content};
-use cloud_core::jobs::{Order, Outcome, Turn};
+use cloud_core::jobs::{JobOutcome, JobSpec, JobTransition};
 use cloud_core::storage::Location;
 use cloud_core::volume::{self, Content as Source};
-use dice::Dice;
 use replica::Event;
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 struct Running {
     member: usize,
     number: u64,
-    order: Order,
+    job: JobSpec,
     is_ending: bool,
 }
 
@@ -27,9 +27,9 @@ pub struct Disk {
 }
 
 pub struct Store {
-    pub dice: Dice,
+    pub rng: Rng,
     /// Of a hundred orders so many fail.
-    pub trouble: u64,
+    pub failure_rate: u64,
     pub volumes: BTreeMap<String, Disk>,
     pub images: BTreeSet<String>,
     /// Marks, each with the image that it is in.
@@ -40,8 +40,8 @@ pub struct Store {
 impl Store {
     pub fn new(seed: u64) -> Store {
         Store {
-            dice: Dice::new(seed),
-            trouble: 0,
+            rng: Rng::new(seed),
+            failure_rate: 0,
             volumes: BTreeMap::new(),
             images: BTreeSet::new(),
             backups: BTreeMap::new(),
@@ -52,12 +52,12 @@ impl Store {
     fn take_turns(&mut self, w: &mut World) {
         for (member, turn) in std::mem::take(&mut w.turns) {
             match turn {
-                Turn::Begin(number, order) => {
-                    let same = |r: &Running| r.member == member && target(&r.order) == target(&order);
-                    assert!(!self.running.iter().any(same), "a record has one order at a time: {order:?}");
-                    self.running.push(Running { member, number, order, is_ending: false });
+                JobTransition::Begin(number, job) => {
+                    let same = |r: &Running| r.member == member && target(&r.job) == target(&job);
+                    assert!(!self.running.iter().any(same), "a record has one order at a time: {job:?}");
+                    self.running.push(Running { member, number, job, is_ending: false });
                 }
-                Turn::End(number) => {
+                JobTransition::End(number) => {
                     let of = |r: &&mut Running| r.member == member && r.number == number;
                     self.running.iter_mut().filter(of).for_each(|r| r.is_ending = true);
                 }
@@ -71,19 +71,19 @@ impl Store {
         if self.running.is_empty() {
             return false;
         }
-        let Running { member, number, order, is_ending } =
-            self.running.swap_remove(self.dice.index(self.running.len()));
-        let (fails, does) = (self.dice.percent(self.trouble), self.dice.percent(50));
-        let mut outcome = Outcome::Failed { why: "the store is ill".into(), again: true };
+        let Running { member, number, job, is_ending } =
+            self.running.swap_remove(self.rng.index(self.running.len()));
+        let (fails, does) = (self.rng.percent(self.failure_rate), self.rng.percent(50));
+        let mut outcome = JobOutcome::Failed { why: "the store is ill".into(), again: true };
         if !fails && !is_ending || does {
-            let done = self.carry_out(&order, is_ending);
+            let done = self.execute(&job, is_ending);
             if !fails {
                 outcome = done;
             }
         }
         w.event(member, Event::Own(CloudEvent::JobDone(number, outcome)));
         let faults = w.members[w.leader].state().faults();
-        assert!(faults.is_empty(), "behind {order:?}: {faults:?}");
+        assert!(faults.is_empty(), "behind {job:?}: {faults:?}");
         true
     }
     /// Ends all that can end now.
@@ -92,14 +92,14 @@ impl Store {
     }
 
     /// `late`: nobody wants it any more, and what it needs may be gone.
-    fn carry_out(&mut self, order: &Order, late: bool) -> Outcome {
-        match order {
-            Order::Image(image::Order::Watch { .. }) => {}
-            Order::Image(image::Order::Download { .. }) => panic!("there is no source here: {order:?}"),
-            Order::Image(image::Order::Copy { image, volume }) => {
-                assert!(late || self.volumes.contains_key(id(volume)), "no volume for {order:?}");
+    fn execute(&mut self, job: &JobSpec, late: bool) -> JobOutcome {
+        match job {
+            JobSpec::Image(image::ImageJob::Watch { .. }) => {}
+            JobSpec::Image(image::ImageJob::Download { .. }) => panic!("there is no source here: {job:?}"),
+            JobSpec::Image(image::ImageJob::Copy { image, volume }) => {
+                assert!(late || self.volumes.contains_key(id(volume)), "no volume for {job:?}");
                 self.images.insert(image.clone());
-                return Outcome::Stored(Content {
+                return JobOutcome::Stored(Content {
                     size: 1,
                     virtual_size: 1,
                     checksum: "c".into(),
@@ -107,29 +107,29 @@ impl Store {
                     refusal: None,
                 });
             }
-            Order::Image(image::Order::Disk { .. } | image::Order::Empty { .. }) => {
-                panic!("there is no server here: {order:?}")
+            JobSpec::Image(image::ImageJob::Disk { .. } | image::ImageJob::Empty { .. }) => {
+                panic!("there is no server here: {job:?}")
             }
-            Order::Image(image::Order::Delete { image }) => {
+            JobSpec::Image(image::ImageJob::Delete { image }) => {
                 self.images.remove(image);
             }
-            Order::Volume(order) => return self.for_volume(order, late),
-            Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),
+            JobSpec::Volume(job) => return self.for_volume(job, late),
+            JobSpec::Disks(_) | JobSpec::Fence(_) => panic!("there is no server here: {job:?}"),
         }
-        Outcome::Done
+        JobOutcome::Done
     }
 
-    fn for_volume(&mut self, order: &volume::Order, late: bool) -> Outcome {
-        use volume::Order as O;
+    fn for_volume(&mut self, job: &volume::VolumeJob, late: bool) -> JobOutcome {
+        use volume::VolumeJob as O;
         let has_snap = |s: &Store, v: &Location, snap: &str| {
             s.volumes.get(id(v)).is_some_and(|v| v.snaps.contains(snap))
         };
-        match order {
+        match job {
             O::Copy { .. } | O::Manage { .. } | O::ManageSnapshot { .. } => {
-                panic!("nothing moves here: {order:?}")
+                panic!("nothing moves here: {job:?}")
             }
-            O::Sweep => return Outcome::Later(Duration::from_secs(300)),
-            O::Share { volume, .. } => assert!(late || self.volumes.contains_key(id(volume)), "{order:?}"),
+            O::Sweep => return JobOutcome::Later(Duration::from_secs(300)),
+            O::Share { volume, .. } => assert!(late || self.volumes.contains_key(id(volume)), "{job:?}"),
             O::Create { volume, size, content, .. } => {
                 let is_there = match content {
                     Source::Empty => true,
@@ -139,25 +139,25 @@ impl Store {
                 };
                 assert!(
                     late || is_there || self.volumes.contains_key(id(volume)),
-                    "nothing to make {order:?} of"
+                    "nothing to make {job:?} of"
                 );
                 if is_there {
                     self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
                 }
             }
             O::Reimage { volume, size, file, .. } => {
-                assert!(late || self.images.contains(&file.image), "no image for {order:?}");
+                assert!(late || self.images.contains(&file.image), "no image for {job:?}");
                 self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
             }
             O::Extend { volume, size, .. } => match self.volumes.get_mut(id(volume)) {
                 Some(v) => v.size = v.size.max(*size),
-                None => assert!(late, "no volume for {order:?}"),
+                None => assert!(late, "no volume for {job:?}"),
             },
             O::Revert { volume, snapshot, .. } => {
-                assert!(late || has_snap(self, volume, snapshot), "{order:?}")
+                assert!(late || has_snap(self, volume, snapshot), "{job:?}")
             }
             O::Restore { volume, size, from, .. } => {
-                assert!(late || self.backups.contains_key(&from.mark), "no backup for {order:?}");
+                assert!(late || self.backups.contains_key(&from.mark), "no backup for {job:?}");
                 self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
             }
             O::Delete { volume } => drop(self.volumes.remove(id(volume))),
@@ -165,7 +165,7 @@ impl Store {
                 Some(v) => {
                     v.snaps.insert(snapshot.clone());
                 }
-                None => assert!(late, "no volume for {order:?}"),
+                None => assert!(late, "no volume for {job:?}"),
             },
             O::Unsnapshot { volume, snapshot } => {
                 if let Some(v) = self.volumes.get_mut(id(volume)) {
@@ -174,14 +174,14 @@ impl Store {
             }
             O::Backup(volume, b) => {
                 let has_parent = b.parent.as_ref().is_none_or(|p| self.backups.get(p) == Some(&b.base));
-                assert!(late || has_parent && self.volumes.contains_key(id(volume)), "nothing for {order:?}");
+                assert!(late || has_parent && self.volumes.contains_key(id(volume)), "nothing for {job:?}");
                 self.backups.insert(b.mark.clone(), b.base.clone());
             }
-            O::Export { .. } => panic!("there is no gateway here: {order:?}"),
-            O::Replace { .. } => panic!("there is no steward here: {order:?}"),
+            O::Export { .. } => panic!("there is no gateway here: {job:?}"),
+            O::Replace { .. } => panic!("there is no steward here: {job:?}"),
             O::Unbackup(b) => drop(self.backups.remove(&b.mark)),
         }
-        Outcome::Done
+        JobOutcome::Done
     }
 }
 
@@ -191,19 +191,19 @@ fn id(volume: &Location) -> &str {
 }
 
 /// The record that an order is of.
-fn target(order: &Order) -> String {
-    use volume::Order as O;
-    match order {
-        Order::Image(
-            image::Order::Watch { image, .. }
-            | image::Order::Copy { image, .. }
-            | image::Order::Disk { image, .. }
-            | image::Order::Empty { image }
-            | image::Order::Download { image, .. }
-            | image::Order::Delete { image },
+fn target(job: &JobSpec) -> String {
+    use volume::VolumeJob as O;
+    match job {
+        JobSpec::Image(
+            image::ImageJob::Watch { image, .. }
+            | image::ImageJob::Copy { image, .. }
+            | image::ImageJob::Disk { image, .. }
+            | image::ImageJob::Empty { image }
+            | image::ImageJob::Download { image, .. }
+            | image::ImageJob::Delete { image },
         ) => image.clone(),
-        Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),
-        Order::Volume(order) => match order {
+        JobSpec::Disks(_) | JobSpec::Fence(_) => panic!("there is no server here: {job:?}"),
+        JobSpec::Volume(job) => match job {
             O::Sweep => "sweep".into(),
             O::Export { volume, .. } => format!("export {volume}"),
             O::Snapshot { snapshot, .. }

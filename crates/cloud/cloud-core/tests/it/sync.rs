@@ -5,7 +5,7 @@ use cloud_core::CloudEvent;
 use cloud_core::fuzz::{Scene, of_admin, of_member};
 use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
-use host_state::{Power, Reply, Seen, Told, Wanted};
+use host_state::{AgentReport, DesiredHostState, ObservedServer, Power, Reply};
 use http_core::Answer;
 use http_core::Method::Post;
 use replica::{Effect, Event, Machine};
@@ -19,10 +19,10 @@ fn response(answer: &Answer) -> SyncResponse {
 
 /// Polls once. The mirror must then have what the whole state has.
 #[track_caller]
-fn follow(scene: &mut Scene, mirror: &mut Mirror, known: &mut Wanted, after: &str) {
+fn follow(scene: &mut Scene, mirror: &mut Mirror, known: &mut DesiredHostState, after: &str) {
     // Else the host would take its next step between the two requests.
     scene.has_agent = false;
-    let answer = scene.ask(
+    let answer = scene.call(
         "admin",
         &format!("POST /compute/agents/node/sync {}", json!(mirror.request(&known.version, vec![]))),
     );
@@ -32,21 +32,21 @@ fn follow(scene: &mut Scene, mirror: &mut Mirror, known: &mut Wanted, after: &st
     if let Some(update) = (answer.status != 304).then(|| response(&answer).update).flatten() {
         *known = mirror.apply(update).unwrap();
     }
-    let whole: Wanted =
-        serde_json::from_slice(&scene.ask("admin", "GET /compute/agents/node/state").body).unwrap();
+    let whole: DesiredHostState =
+        serde_json::from_slice(&scene.call("admin", "GET /compute/agents/node/state").body).unwrap();
     assert_eq!(*known, whole, "after {after}");
 }
 
 #[test]
 fn the_parts_give_the_whole_state_after_each_kind_of_change() {
-    let (mut mirror, mut first) = (Mirror::default(), Wanted::default());
+    let (mut mirror, mut first) = (Mirror::default(), DesiredHostState::default());
     follow(&mut Scene::default(), &mut mirror, &mut first, "nothing");
     assert!(!first.servers.is_empty() && !first.network.routers.is_empty());
     let lines = of_member().map(|line| ("member", line)).chain(of_admin().map(|line| ("admin", line)));
     let mut changed = 0;
     for (user, line) in lines.filter(|(_, line)| !line.starts_with("GET")) {
         let (mut scene, mut known) = (Scene::default(), first.clone());
-        scene.ask(user, line);
+        scene.call(user, line);
         follow(&mut scene, &mut mirror.clone(), &mut known, line);
         changed += usize::from(known != first);
     }
@@ -90,12 +90,12 @@ fn a_question_comes_with_the_poll_and_times_out_without_a_reply() {
     for replies in [true, false] {
         let request =
             w.request(Post, &path, &[("x-auth-token", &admin)], &json!({"os-getConsoleOutput": {}}));
-        assert_eq!(w.ask(2, request), None);
+        assert_eq!(w.send(2, request), None);
         let SyncResponse { update: None, questions } = response(&w.late().unwrap()) else { panic!() };
         if replies {
-            let reply = Reply { id: questions[0].id, said: Ok("login:".into()) };
+            let reply = Reply { id: questions[0].id, result: Ok("login:".into()) };
             let request = agent.request(w, "sync", &json!(agent.mirror.request(&agent.version, vec![reply])));
-            assert_eq!(w.ask(1, request), None);
+            assert_eq!(w.send(1, request), None);
             assert_eq!(w.late().unwrap().value(), json!({"output": "login:"}));
         } else {
             w.now = w.now + Duration::from_secs(16);
@@ -124,15 +124,16 @@ fn a_heartbeat_does_not_wait_for_the_log() {
 fn a_delayed_report_does_not_overtake_a_newer_one() {
     let mut scene = Scene::default();
     scene.has_agent = false;
-    let wanted: Wanted =
-        serde_json::from_slice(&scene.ask("admin", "GET /compute/agents/node/state").body).unwrap();
-    let server = wanted.servers.iter().find(|s| s.power == Power::Running).unwrap();
+    let desired: DesiredHostState =
+        serde_json::from_slice(&scene.call("admin", "GET /compute/agents/node/state").body).unwrap();
+    let server = desired.servers.iter().find(|s| s.power == Power::Running).unwrap();
     // Gives the power state that the cloud shows afterwards.
     let mut report = |sequence: &mut Sequence, power| {
-        let servers = vec![Seen { power, done: false, ..Seen::as_desired(server) }];
-        let told = json!(Told { sequence: Some(sequence.advance()), servers, ..Told::default() });
-        sequence.acknowledge(&scene.ask("admin", &format!("POST /compute/agents/node/told {told}")).body);
-        let shown = scene.ask("admin", &format!("GET /compute/v2.1/servers/{}", server.id)).value();
+        let servers = vec![ObservedServer { power, done: false, ..ObservedServer::as_desired(server) }];
+        let body =
+            json!(AgentReport { sequence: Some(sequence.advance()), servers, ..AgentReport::default() });
+        sequence.acknowledge(&scene.call("admin", &format!("POST /compute/agents/node/told {body}")).body);
+        let shown = scene.call("admin", &format!("GET /compute/v2.1/servers/{}", server.id)).value();
         shown["server"]["OS-EXT-STS:power_state"].as_u64().unwrap()
     };
     let mut agent = Sequence::default();

@@ -16,17 +16,24 @@ fn admit(w: &mut World, host: &str) -> String {
     w.post("/compute/agents", json!({"agent": {"host": host}}))["agent"]["secret"].as_str().unwrap().into()
 }
 
-fn ask_by(w: &mut World, scheme: &str, secret: &str, method: Method, target: &str, body: &Value) -> Answer {
+fn request_by(
+    w: &mut World,
+    scheme: &str,
+    secret: &str,
+    method: Method,
+    target: &str,
+    body: &Value,
+) -> Answer {
     let level = CloudLevel::NEWEST.to_string();
     let mut request = w.request(method, target, &[("x-auth-token", secret), (HEADER, &level)], body);
     request.host = format!("{scheme}://cloud:5000");
-    w.ask(0, request).expect("an answer")
+    w.send(0, request).expect("an answer")
 }
 
 #[track_caller]
 fn assert_refused(answer: &Answer, status: u16, cause: &str) {
-    let said = answer.value().to_string();
-    assert!(answer.status == status && said.contains(cause), "{} {said}", answer.status);
+    let output = answer.value().to_string();
+    assert!(answer.status == status && output.contains(cause), "{} {output}", answer.status);
 }
 
 #[test]
@@ -46,8 +53,12 @@ fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
     assert_refused(&update(&mut w, json!({"names": vec!["a"; 33]})), 400, "at most");
     assert_refused(&update(&mut w, json!({"mood": "required"})), 400, "unknown field");
     let (admin, bad) = (w.admin.clone(), json!({"names": [], "certificate": {"chain": "", "key": ""}}));
-    assert_refused(&ask_by(&mut w, "http", &admin, Put, "/compute/tls", &bad), 400, "only over TLS");
-    assert_refused(&ask_by(&mut w, "https", &admin, Put, "/compute/tls", &bad), 400, "it is no certificate");
+    assert_refused(&request_by(&mut w, "http", &admin, Put, "/compute/tls", &bad), 400, "only over TLS");
+    assert_refused(
+        &request_by(&mut w, "https", &admin, Put, "/compute/tls", &bad),
+        400,
+        "it is no certificate",
+    );
     let second = update(&mut w, json!({"mode": "required"})).value();
     assert_eq!((&second["ca"], &second["names"]), (&first["ca"], &json!(["a"])));
     assert!(w.members.iter().all(|m| json!(m.state().tls_roots()) == second["ca"]));
@@ -66,7 +77,7 @@ fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
     }
     let mut console = |scheme, address| {
         let target = format!("/compute/agents/new/console-certificate?address={address}");
-        ask_by(&mut w, scheme, &new, Get, &target, &Value::Null)
+        request_by(&mut w, scheme, &new, Get, &target, &Value::Null)
     };
     assert_eq!(console("https", "192.0.2.1").value()["chain"], "192.0.2.1 by console chain chain");
     assert_refused(&console("http", "192.0.2.1"), 400, "only over TLS");
@@ -90,7 +101,7 @@ fn new_cas_are_used_only_when_each_agent_knows_them() {
         (CloudLevel::NEWEST.to_string(), w.members[0].state().tls_roots().unwrap().pins().to_string());
     let headers = [("x-auth-token", &*secret), (HEADER, &level), (tls_core::OFFER_HEADER, &pins)];
     let request = w.request(Method::Post, "/compute/agents/h/told", &headers, &json!({}));
-    assert!(w.ask(0, request).unwrap().status < 300);
+    assert!(w.send(0, request).unwrap().status < 300);
     assert_eq!(["switch", "switch", "forget", "forget"].map(|step| take(&mut w, step).status), [204; 4]);
     assert_eq!(w.members[0].state().tls_roots().unwrap().other_fingerprint, None);
 }

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 /// `line` is a request whose path begins behind the project. Gives the body.
 #[track_caller]
-fn ask(scene: &mut Scene, user: &str, line: &str, status: u16) -> Value {
-    let answer = scene.ask(user, &line.replacen(" /", " /volume/v3/$project/", 1));
+fn request(scene: &mut Scene, user: &str, line: &str, status: u16) -> Value {
+    let answer = scene.call(user, &line.replacen(" /", " /volume/v3/$project/", 1));
     assert_eq!(answer.status, status, "{line}: {}", answer.value());
     assert_eq!(scene.state().faults(), [""; 0]);
     answer.value()
@@ -16,7 +16,7 @@ fn ask(scene: &mut Scene, user: &str, line: &str, status: u16) -> Value {
 /// Makes a resource, which later requests call `$name`.
 #[track_caller]
 fn make(scene: &mut Scene, name: &str, line: &str) -> String {
-    let body = ask(scene, "member", line, 202);
+    let body = request(scene, "member", line, 202);
     let id = body.as_object().unwrap().values().next().unwrap()["id"].as_str().unwrap().to_owned();
     scene.names.insert(format!("${name}"), id.clone());
     id
@@ -24,13 +24,13 @@ fn make(scene: &mut Scene, name: &str, line: &str) -> String {
 
 #[track_caller]
 fn refused(scene: &mut Scene, line: &str, reason: &str) {
-    let message = ask(scene, "admin", line, 400).to_string();
+    let message = request(scene, "admin", line, 400).to_string();
     assert!(message.contains(reason), "{line}: {message}");
 }
 
 fn with_encrypted_volume() -> (Scene, String) {
     let mut s = Scene::default();
-    ask(&mut s, "admin", r#"PUT /os-quota-sets/$project {"quota_set":{"volumes":-1}}"#, 200);
+    request(&mut s, "admin", r#"PUT /os-quota-sets/$project {"quota_set":{"volumes":-1}}"#, 200);
     let id = make(&mut s, "luks", r#"POST /volumes {"volume":{"size":1,"volume_type":"luks"}}"#);
     make(&mut s, "luks-snapshot", r#"POST /snapshots {"snapshot":{"volume_id":"$luks"}}"#);
     make(&mut s, "luks-backup", r#"POST /backups {"backup":{"volume_id":"$luks"}}"#);
@@ -51,10 +51,15 @@ fn copies_have_the_key_of_their_source_and_no_response_shows_it() {
     }
     let other = make(&mut s, "other", r#"POST /volumes {"volume":{"size":1,"volume_type":"luks"}}"#);
     assert_ne!(passphrase(s.state(), &other).as_ref(), Some(&key));
-    ask(&mut s, "member", r#"POST /backups/$luks-backup/restore {"restore":{"volume_id":"$other"}}"#, 202);
+    request(
+        &mut s,
+        "member",
+        r#"POST /backups/$luks-backup/restore {"restore":{"volume_id":"$other"}}"#,
+        202,
+    );
     assert_eq!(passphrase(s.state(), &other).as_ref(), Some(&key));
     for path in ["volumes/detail", "volumes/$luks/encryption", "backups/detail", "snapshots/detail"] {
-        assert!(!ask(&mut s, "admin", &format!("GET /{path}"), 200).to_string().contains(&key.0));
+        assert!(!request(&mut s, "admin", &format!("GET /{path}"), 200).to_string().contains(&key.0));
     }
 }
 
@@ -85,7 +90,7 @@ fn nothing_mixes_plain_and_encrypted_data_or_loses_a_key() {
         refused(&mut s, line, reason);
     }
     let spec = r#"{"encryption":{"provider":"plain","control_location":"front-end"}}"#;
-    ask(&mut s, "admin", &format!("POST /types/$types/encryption {spec}"), 200);
+    request(&mut s, "admin", &format!("POST /types/$types/encryption {spec}"), 200);
     refused(&mut s, r#"POST /volumes {"volume":{"size":1,"volume_type":"k"}}"#, "the provider luks");
 }
 
@@ -97,9 +102,9 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
         "twin",
         r#"POST /groups/action {"create-from-src":{"group_snapshot_id":"$group_snapshots"}}"#,
     );
-    let twin = ask(&mut s, "member", "GET /groups/$twin?list_volume=true", 200)["group"].take();
+    let twin = request(&mut s, "member", "GET /groups/$twin?list_volume=true", 200)["group"].take();
     assert_eq!((twin["status"].as_str(), twin["volumes"].as_array().unwrap().len()), (Some("available"), 1));
-    let part = ask(&mut s, "member", "GET /snapshots?group_snapshot_id=$group_snapshots", 200);
+    let part = request(&mut s, "member", "GET /snapshots?group_snapshot_id=$group_snapshots", 200);
     let part = format!("/snapshots/{}", part["snapshots"][0]["id"].as_str().unwrap());
     let delete = r#"POST /groups/$full-group/action {"delete":{"delete-volumes":true}}"#;
     for (line, reason) in [
@@ -115,18 +120,18 @@ fn a_group_holds_its_volumes_and_snapshots_and_takes_them_along() {
     ] {
         refused(&mut s, line, reason);
     }
-    ask(&mut s, "member", "DELETE /group_snapshots/$group_snapshots", 202);
-    ask(&mut s, "member", delete, 202);
+    request(&mut s, "member", "DELETE /group_snapshots/$group_snapshots", 202);
+    request(&mut s, "member", delete, 202);
     for gone in
         [part.as_str(), "/group_snapshots/$group_snapshots", "/groups/$full-group", "/volumes/$grouped"]
     {
-        ask(&mut s, "member", &format!("GET {gone}"), 404);
+        request(&mut s, "member", &format!("GET {gone}"), 404);
     }
-    ask(&mut s, "admin", r#"PUT /os-quota-sets/$project {"quota_set":{"groups":2}}"#, 200);
+    request(&mut s, "admin", r#"PUT /os-quota-sets/$project {"quota_set":{"groups":2}}"#, 200);
     let another = r#"POST /groups {"group":{"group_type":"k","volume_types":["k"]}}"#;
-    ask(&mut s, "member", another, 413);
+    request(&mut s, "member", another, 413);
     let consistent = r#"{"group_specs":{"consistent_group_snapshot_enabled":"<is> True"}}"#;
-    ask(&mut s, "admin", &format!("POST /group_types/$group_types/group_specs {consistent}"), 202);
+    request(&mut s, "admin", &format!("POST /group_types/$group_types/group_specs {consistent}"), 202);
     refused(&mut s, another, "No backend has");
 }
 
@@ -136,13 +141,13 @@ fn a_project_has_its_default_type_until_it_is_deleted() {
     for project in ["$project", "^project"] {
         let line =
             format!(r#"PUT /volume/v3/default-types/{project} {{"default_type":{{"volume_type":"luks"}}}}"#);
-        assert_eq!(s.ask("admin", &line).status, 200);
+        assert_eq!(s.call("admin", &line).status, 200);
     }
     assert_eq!(
-        ask(&mut s, "member", r#"POST /volumes {"volume":{"size":1}}"#, 202)["volume"]["encrypted"],
+        request(&mut s, "member", r#"POST /volumes {"volume":{"size":1}}"#, 202)["volume"]["encrypted"],
         true
     );
-    assert_eq!(s.ask("admin", "DELETE /identity/v3/projects/^project").status, 204);
+    assert_eq!(s.call("admin", "DELETE /identity/v3/projects/^project").status, 204);
     let all = &s.state().volume;
     assert_eq!((all.default_types.len(), all.groups.get(&s.names["^bare-group"]).is_some()), (1, false));
 }
@@ -161,14 +166,14 @@ fn a_volume_at_a_server_is_reimaged_by_the_compute_service_alone() {
 fn an_owner_reports_only_the_end_of_a_snapshots_work() {
     let mut s = Scene::default();
     let report = r#"POST /snapshots/$snapshots/action {"os-update_snapshot_status":{"status":"error"}}"#;
-    ask(&mut s, "member", report, 400);
-    ask(
+    request(&mut s, "member", report, 400);
+    request(
         &mut s,
         "admin",
         r#"POST /snapshots/$snapshots/action {"os-reset_status":{"status":"creating"}}"#,
         202,
     );
-    ask(&mut s, "member", report, 202);
+    request(&mut s, "member", report, 202);
 }
 
 #[test]
@@ -180,17 +185,22 @@ fn the_first_format_level_refuses_what_it_cannot_hold() {
         r#"POST /volumes/$volumes/action {"os-reimage":{"image_id":"$images"}}"#,
         r#"POST /volumes/$volumes/action {"os-reset_status":{"status":"downloading"}}"#,
     ] {
-        ask(&mut s, "admin", line, 409);
+        request(&mut s, "admin", line, 409);
     }
-    ask(&mut s, "admin", r#"POST /types/$types/extra_specs {"extra_specs":{"vendor_name":"other"}}"#, 200);
+    request(
+        &mut s,
+        "admin",
+        r#"POST /types/$types/extra_specs {"extra_specs":{"vendor_name":"other"}}"#,
+        200,
+    );
     refused(&mut s, r#"POST /volumes {"volume":{"size":1,"volume_type":"k"}}"#, "No valid backend");
-    assert_eq!(ask(&mut s, "member", "GET /groups/detail", 200)["groups"], serde_json::json!([]));
+    assert_eq!(request(&mut s, "member", "GET /groups/detail", 200)["groups"], serde_json::json!([]));
 }
 
 #[test]
 fn a_newer_client_learns_the_versions() {
     let mut scene = Scene::default();
-    let mut status = |path: &str| scene.ask("nobody", &format!("GET@999 {path}")).status;
+    let mut status = |path: &str| scene.call("nobody", &format!("GET@999 {path}")).status;
     // (Placement's clients learn them from the refusal.)
     assert_eq!(["/volume/", "/compute", "/volume/v3/", "/placement/"].map(&mut status), [300, 200, 406, 406]);
 }

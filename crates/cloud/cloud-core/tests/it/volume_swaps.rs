@@ -11,7 +11,7 @@ fn request(minor: u8, old: &str, new: &str, more: &str) -> String {
 
 /// A free volume without snapshots.
 fn new_volume(scene: &mut Scene) -> String {
-    let made = scene.ask("member", r#"POST /volume/v3/volumes {"volume":{"size":9}}"#).value();
+    let made = scene.call("member", r#"POST /volume/v3/volumes {"volume":{"size":9}}"#).value();
     made["volume"]["id"].as_str().unwrap().to_owned()
 }
 
@@ -37,7 +37,7 @@ fn a_swap_is_checked_as_nova_checks_it() {
         let mut scene = Scene::default();
         let free = new_volume(&mut scene);
         let line = request(minor, old, new.unwrap_or(&free), more);
-        assert_eq!(scene.ask(user, &line).status, status, "{user}: {line}");
+        assert_eq!(scene.call(user, &line).status, status, "{user}: {line}");
     }
 }
 
@@ -45,6 +45,6 @@ fn a_swap_is_checked_as_nova_checks_it() {
 fn a_swap_waits_for_its_format_level() {
     let mut scene = Scene::at_first_level();
     let line = request(85, ATTACHED, &new_volume(&mut scene), "");
-    let refusal = scene.ask("admin", &line);
+    let refusal = scene.call("admin", &line);
     assert!(refusal.status == 409 && refusal.value().to_string().contains("format level 3"));
 }

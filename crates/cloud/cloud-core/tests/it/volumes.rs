@@ -27,7 +27,7 @@ impl Client {
     pub fn call(&self, w: &mut World, method: Method, rest: &str, body: Value) -> (u16, Value) {
         let headers = [("x-auth-token", self.token.as_str()), ("openstack-api-version", "volume 3.70")];
         let request = w.request(method, &self.path(rest), &headers, &body);
-        let answer = w.ask(0, request).unwrap_or_else(|| panic!("no answer to {rest}"));
+        let answer = w.send(0, request).unwrap_or_else(|| panic!("no answer to {rest}"));
         assert!(answer.status < 500, "{rest}: {}", answer.value());
         (answer.status, answer.value())
     }
@@ -37,9 +37,9 @@ impl Client {
         value
     }
     /// Ids of all things of a kind.
-    fn ids(&self, w: &mut World, things: &str) -> Vec<String> {
-        let all = self.ok(w, Get, things, Value::Null);
-        all[things].as_array().unwrap().iter().map(|v| v["id"].as_str().unwrap().to_owned()).collect()
+    fn ids(&self, w: &mut World, collection: &str) -> Vec<String> {
+        let all = self.ok(w, Get, collection, Value::Null);
+        all[collection].as_array().unwrap().iter().map(|v| v["id"].as_str().unwrap().to_owned()).collect()
     }
     pub fn volume(&self, w: &mut World, body: Value) -> String {
         let made = self.ok(w, Post, "volumes", json!({"volume": body}));
@@ -83,15 +83,15 @@ fn a_volume_is_attached_and_its_server_keeps_it() {
             ("openstack-api-version", "volume 3.44"),
         ];
         let request = w.request(method, &c.path(rest), &headers, &body);
-        let answer = w.ask(0, request).unwrap();
+        let answer = w.send(0, request).unwrap();
         (answer.status, answer.value())
     };
     let (_, a) =
         service(Post, "attachments", json!({"attachment": {"volume_uuid": v, "instance_uuid": "s"}}));
     let a = format!("attachments/{}", a["attachment"]["id"].as_str().unwrap());
     let connector = json!({"attachment": {"connector": {"host": "h", "mountpoint": "/dev/vdb"}}});
-    let (_, told) = service(Put, &a, connector);
-    let info = &told["attachment"]["connection_info"];
+    let (_, response) = service(Put, &a, connector);
+    let info = &response["attachment"]["connection_info"];
     assert_eq!(
         (&info["name"], &info["secret_uuid"]),
         (&json!(format!("volumes/volume-{v}")), &json!("f-s-i-d"))
@@ -107,7 +107,7 @@ fn a_volume_is_attached_and_its_server_keeps_it() {
         [headers[0], headers[1], ("openstack-api-version", "volume 3.44")].map(|(k, v)| (k, v.to_owned()));
     let headers: Vec<(&str, &str)> = headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
     let request = w.request(Delete, &c.path(&a), &headers, &Value::Null);
-    assert_eq!(w.ask(0, request).unwrap().status, 200);
+    assert_eq!(w.send(0, request).unwrap().status, 200);
     assert_eq!(c.status(&mut w, &v), "available");
 }
 
@@ -139,10 +139,10 @@ fn limits_hold_to_the_last_gigabyte_and_others_see_nothing() {
 fn anything(w: &mut World, s: &mut Store, c: &Client, image: &str) {
     let (volumes, snapshots) = (c.ids(w, "volumes"), c.ids(w, "snapshots"));
     let backups = c.ids(w, "backups");
-    let mut one = |all: &[String]| all.get(s.dice.index(all.len())).cloned().unwrap_or_else(|| "none".into());
+    let mut one = |all: &[String]| all.get(s.rng.index(all.len())).cloned().unwrap_or_else(|| "none".into());
     let (v, snap, b) = (one(&volumes), one(&snapshots), one(&backups));
     let action = format!("volumes/{v}/action");
-    let (method, rest, body) = match s.dice.below(19) {
+    let (method, rest, body) = match s.rng.below(19) {
         0 | 1 => (Post, "volumes".into(), json!({"volume": {"size": 1}})),
         2 => (Post, "volumes".into(), json!({"volume": {"size": 3, "imageRef": image}})),
         3 => (Post, "volumes".into(), json!({"volume": {"snapshot_id": snap}})),
@@ -150,12 +150,10 @@ fn anything(w: &mut World, s: &mut Store, c: &Client, image: &str) {
         5 => (Post, "volumes".into(), json!({"volume": {"backup_id": b}})),
         6 => (Delete, format!("volumes/{v}"), Value::Null),
         7 => (Delete, format!("volumes/{v}?cascade=True"), Value::Null),
-        8 => (Post, action, json!({"os-extend": {"new_size": 4 + s.dice.below(4)}})),
+        8 => (Post, action, json!({"os-extend": {"new_size": 4 + s.rng.below(4)}})),
         9 | 10 => (Post, "snapshots".into(), json!({"snapshot": {"volume_id": v, "force": true}})),
         11 => (Delete, format!("snapshots/{snap}"), Value::Null),
-        12 => {
-            (Post, "backups".into(), json!({"backup": {"volume_id": v, "incremental": s.dice.percent(50)}}))
-        }
+        12 => (Post, "backups".into(), json!({"backup": {"volume_id": v, "incremental": s.rng.percent(50)}})),
         13 => (Delete, format!("backups/{b}"), Value::Null),
         14 => (Post, format!("backups/{b}/restore"), json!({"restore": {"volume_id": v}})),
         15 => (Post, action, json!({"revert": {"snapshot_id": snap}})),
@@ -172,7 +170,7 @@ fn pass(w: &mut World, seconds: u64) {
 }
 /// The store is well again, and all that is wanted is done.
 fn heal(w: &mut World, s: &mut Store) {
-    s.trouble = 0;
+    s.failure_rate = 0;
     for _ in 0..20 {
         pass(w, 61);
         s.settle(w);
@@ -187,17 +185,17 @@ fn run(seed: u64) {
     w.ok(&admin, Put, &c.path(&format!("os-quota-sets/{}", c.project)), limits);
     let image = image(&mut w, &admin, json!({"visibility": "public"}));
     s.images.insert(image.clone());
-    s.trouble = 30;
+    s.failure_rate = 30;
     for _ in 0..150 {
         anything(&mut w, &mut s, &c, &image);
-        for _ in 0..s.dice.below(4) {
+        for _ in 0..s.rng.below(4) {
             s.step(&mut w);
         }
-        if s.dice.one_in(15) {
-            let next = s.dice.index(3);
+        if s.rng.one_in(15) {
+            let next = s.rng.index(3);
             w.elect(next);
         }
-        let seconds = s.dice.below(40);
+        let seconds = s.rng.below(40);
         pass(&mut w, seconds);
     }
     heal(&mut w, &mut s);

@@ -2,10 +2,10 @@
 //! by a hash that is none.
 
 use bytes::Bytes;
-use cloud_core::identity::First;
-use cloud_core::jobs::Turn;
+use cloud_core::identity::BootstrapOptions;
+use cloud_core::jobs::JobTransition;
 use cloud_core::members::MemberId;
-use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Edge, Options, Work};
+use cloud_core::{Cloud, CloudEffect, CloudEvent, Edge, Options, Work, WorkResult};
 use http_core::{Answer, Method, Request};
 use replica::{Effect, Event, Machine, QuorumInfo};
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ pub struct World {
     /// The leader's answers to other members are lost.
     pub mute: bool,
     /// Orders of the records, each with the member that gave it (`store`).
-    pub turns: Vec<(usize, Turn)>,
+    pub turns: Vec<(usize, JobTransition)>,
     /// The members that the leader wants in the log (`+b`), or out of it (`-b`).
     pub log_changes: Vec<String>,
     answers: BTreeMap<u64, Answer>,
@@ -43,14 +43,14 @@ fn start() -> Utime {
     Utime { sec: 1_800_000_000, nsec: 0 }
 }
 
-fn worked(work: &Work) -> Done {
+fn worked(work: &Work) -> WorkResult {
     let text = |p: &cloud_core::Password| format!("hash:{}", String::from_utf8_lossy(p.as_bytes()));
     match work {
-        Work::Hash { password, .. } => Done::Hash(text(password)),
-        Work::Inventory { .. } | Work::Directory(_) => Done::Inventory(Ok(Vec::new())),
-        Work::OpenId(..) => Done::OpenId(Ok(None)),
+        Work::Hash { password, .. } => WorkResult::Hash(text(password)),
+        Work::Inventory { .. } | Work::Directory(_) => WorkResult::Inventory(Ok(Vec::new())),
+        Work::OpenId(..) => WorkResult::OpenId(Ok(None)),
         Work::Tls(work) => cloud_core::fuzz::tls_without_keys(work),
-        Work::Check { password, hash, .. } => Done::Check(text(password) == *hash),
+        Work::Check { password, hash, .. } => WorkResult::Check(text(password) == *hash),
     }
 }
 
@@ -63,8 +63,12 @@ impl World {
     }
     /// The same on a store that `edit` has changed.
     pub fn on(members: usize, options: Options, edit: impl FnOnce(&mut replica::Stored)) -> World {
-        let first =
-            First { now: start(), dice: [5; 32], password: "hash:secret".into(), region: "RegionOne".into() };
+        let first = BootstrapOptions {
+            now: start(),
+            random: [5; 32],
+            password: "hash:secret".into(),
+            region: "RegionOne".into(),
+        };
         let mut keys = Cloud::first(&[1; 32], &first);
         edit(&mut keys);
         let id = |n: usize| MemberId { name: NAMES[n].to_owned(), node: n as u64 + 1 };
@@ -135,7 +139,7 @@ impl World {
             Effect::Own(CloudEffect::Answer(number, answer)) => drop(self.answers.insert(number, answer)),
             Effect::Own(CloudEffect::Work(..)) if self.is_hashing_stuck => {}
             Effect::Own(CloudEffect::Work(number, Work::OpenId(..))) => {
-                let done = Done::OpenId(Ok(self.provider_answer.clone()));
+                let done = WorkResult::OpenId(Ok(self.provider_answer.clone()));
                 self.queue.push_back((n, Event::Own(CloudEvent::Done(number, done))));
             }
             Effect::Own(CloudEffect::Work(number, work)) => {
@@ -170,7 +174,7 @@ impl World {
         self.last += 1;
         let mut r = Request::new(method, target);
         r.id = format!("req-{}", self.last);
-        r.dice[..8].copy_from_slice(&self.last.to_le_bytes());
+        r.random[..8].copy_from_slice(&self.last.to_le_bytes());
         r.headers = headers.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         r.body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
         r.host = "http://cloud:5000".into();
@@ -178,13 +182,13 @@ impl World {
         r
     }
     /// Asks a member; `None` while there is no answer.
-    pub fn ask(&mut self, member: usize, request: Request) -> Option<Answer> {
+    pub fn send(&mut self, member: usize, request: Request) -> Option<Answer> {
         self.last += 1;
         let number = self.last;
         self.event(member, Event::Own(CloudEvent::Request(number, request)));
         self.answers.remove(&number)
     }
-    /// An answer that came later than [`World::ask`]: the oldest.
+    /// An answer that came later than [`World::send`]: the oldest.
     pub fn late(&mut self) -> Option<Answer> {
         self.answers.pop_first().map(|(_, a)| a)
     }
@@ -195,7 +199,7 @@ impl World {
         let request = self.request(method, target, headers, &body);
         // (Time goes on: tokens and their ends differ by microseconds.)
         self.now = self.now + std::time::Duration::from_micros(10);
-        self.ask(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
+        self.send(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
     }
     /// The same, and it must go well.
     pub fn ok(&mut self, token: &str, method: Method, target: &str, body: Value) -> Value {

@@ -7,7 +7,7 @@ pub mod objects;
 pub mod properties;
 pub mod tags;
 
-use crate::seen::is_admin;
+use crate::visibility::is_admin;
 use cloud_api::NoContent;
 use cloud_state::image::{Namespace, Times};
 use cloud_state::{Ctx, Halt, State};

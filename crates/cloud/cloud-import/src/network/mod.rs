@@ -6,7 +6,7 @@ use crate::record::{Import, Record, check_new, need, refuse};
 use cloud_network::checks;
 use cloud_state::network::{
     ALL_PROJECTS, Access, BandwidthRule, Group, GroupRule, GroupsBy, Mode, Network, NetworksBy, ObjectType,
-    Pool, PortsBy, QosPolicy, Quota, Range, RbacPolicy, RulesBy, Scope, Subnet, Tables, Way, Wire,
+    Pool, PortsBy, QosPolicy, Quota, Range, RbacPolicy, RulesBy, Scope, StaticRoute, Subnet, Tables, Wire,
 };
 use http_core::Fault;
 use ipnet::IpNet;
@@ -152,7 +152,7 @@ pub fn network(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         meta: r.meta()?,
     };
 
-    let mtu_max = import.ctx.here.options.mtu.max(&row.wire);
+    let mtu_max = import.ctx.local.options.mtu.max(&row.wire);
     if row.mtu > mtu_max {
         import.note(format!(
             "Its MTU is {}, and this cloud's wires carry {mtu_max}. Larger packets get lost: raise \
@@ -164,9 +164,9 @@ pub fn network(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn routes(r: Record<'_>, key: &str) -> Result<Vec<Way>, Fault> {
+fn routes(r: Record<'_>, key: &str) -> Result<Vec<StaticRoute>, Fault> {
     r.each(key, |route| {
-        Ok(Way { destination: route.parse("destination")?, nexthop: route.parse("nexthop")? })
+        Ok(StaticRoute { destination: route.parse("destination")?, nexthop: route.parse("nexthop")? })
     })
 }
 
@@ -190,7 +190,7 @@ pub fn subnet(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         ranges: r
             .each("allocation_pools", |p| Ok(Range { start: p.parse("start")?, end: p.parse("end")? }))?,
         dns: r.parsed("dns_nameservers")?,
-        ways: routes(r, "host_routes")?,
+        host_routes: routes(r, "host_routes")?,
         pool: r.nonempty("subnetpool_id"),
         service_types: r.texts("service_types"),
         meta: r.meta()?,

@@ -150,7 +150,7 @@ pub fn router(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         project: r.text("project_id"),
         name: r.text("name"),
         up: r.flag("admin_state_up", true),
-        ways: routes(r, "routes")?,
+        routes: routes(r, "routes")?,
         host: String::new(),
         meta: r.meta()?,
         id,

@@ -1,16 +1,16 @@
-//! [`DiskOrder`]: work on the disks that go with a server: images of the pool `vms`, with stock's names.
+//! [`DiskJob`]: work on the disks that go with a server: images of the pool `vms`, with stock's names.
 //!
 //! Each order can be carried out twice. The program `cloud` does it; `tasks.rs` decides when.
 
 use crate::storage::Location;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use host_state::metadata::ConfigDrive;
 use serde::{Deserialize, Serialize};
 
 /// The snapshot that a resize can go back to, as Nova calls it.
 pub const BEFORE_RESIZE: &str = "nova-resize";
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// What a blank local disk is formatted with: Nova's `guest_format`.
     FileSystem {
         /// Linux's swap area.
@@ -59,7 +59,7 @@ pub struct NewDisk {
 
 /// See the module's documentation.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub enum DiskOrder {
+pub enum DiskJob {
     /// These are there.
     Make(Vec<NewDisk>),
     /// This one is a disk with the files that the guest reads about itself.
@@ -86,7 +86,7 @@ pub enum DiskOrder {
         /// An older snapshot is of an earlier resize, and is only removed. Records have none: it is looked up
         /// when the order is given.
         #[serde(skip)]
-        not_before: When,
+        not_before: Timestamp,
     },
     /// The snapshot [`BEFORE_RESIZE`] is gone.
     Forget {

@@ -4,7 +4,7 @@ use super::migration::MigrationsBy;
 use crate::index::{Entries, IndexKey};
 use crate::storage::ClusterId;
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use core::net::IpAddr;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ pub enum CephAddressesBy {
 }
 impl IndexKey<CephAddresses> for CephAddressesBy {}
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// The phases of a [`Fence`], in their order. The first two can be called off; the others cannot.
     FencePhase {
         /// The leader probes the host's machine.
@@ -58,13 +58,14 @@ pub struct Fence {
     pub host: String,
     pub phase: FencePhase,
     /// When the phase began.
-    pub since: When,
+    pub since: Timestamp,
     /// The addresses to blocklist. Without them only the clients of the servers' disks are.
     pub addresses: Option<BTreeSet<IpAddr>>,
     /// Its servers start elsewhere without a request.
     pub restarts: bool,
     /// The reason why the phase does not end.
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub last_error: Option<String>,
     /// From [`FencePhase::Raised`] on, by FSID: the other clusters in which its servers have disks.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, ClusterFence>,
@@ -91,7 +92,7 @@ impl Row for Fence {
 pub struct Hold {
     pub server: String,
     pub source: String,
-    pub since: When,
+    pub since: Timestamp,
 }
 impl Row for Hold {
     const PREFIX: &'static str = "compute/hold/";
@@ -113,7 +114,7 @@ impl IndexKey<Hold> for HoldsBy<'_> {}
 
 /// Work in Ceph for a [`Fence`]. Each order can be carried out twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FenceOrder {
+pub enum FenceJob {
     /// Succeeds if the addresses can be blocklisted. It fails for good if their machine lives and must be
     /// spared: with `spare_if_alive`, or because OSDs or the leader have one of them.
     Probe { addresses: BTreeSet<IpAddr>, spare_if_alive: bool },
@@ -123,12 +124,12 @@ pub enum FenceOrder {
     Lift(ClusterId, BTreeSet<IpAddr>),
 }
 
-impl FenceOrder {
+impl FenceJob {
     /// The FSID of its cluster, unless that is the cloud's own.
     pub fn cluster(&self) -> Option<&String> {
         match self {
-            FenceOrder::Probe { .. } => None,
-            FenceOrder::Raise(cluster, _) | FenceOrder::Lift(cluster, _) => cluster.as_ref(),
+            FenceJob::Probe { .. } => None,
+            FenceJob::Raise(cluster, _) | FenceJob::Lift(cluster, _) => cluster.as_ref(),
         }
     }
 }

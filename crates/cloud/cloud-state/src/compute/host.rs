@@ -4,7 +4,7 @@
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
 use crate::table::{Migration, Row};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use host_state::Facts;
 use host_state::hardware::is_default;
 use levels::CloudLevel;
@@ -30,7 +30,7 @@ pub struct Host {
     pub forced_down: bool,
     /// Its agent has been heard lately. (When, only the leader knows: signs of life are not in the log.)
     pub up: bool,
-    pub since: When,
+    pub since: Timestamp,
     /// Rises with the facts: placement's `generation`.
     pub generation: u64,
     #[serde(default, skip_serializing_if = "is_default")]

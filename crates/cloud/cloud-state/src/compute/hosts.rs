@@ -6,7 +6,7 @@
 
 use crate::feed::{Topic, TopicId};
 use host_state::sequence::{Grant, Sequence};
-use host_state::{About, Question, Reply};
+use host_state::{Question, QuestionKind, Reply};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,31 +20,31 @@ const GAP: Duration = Duration::from_secs(20);
 /// A host has so long to answer a question.
 const ANSWER: Duration = Duration::from_secs(12);
 /// Questions that wait.
-const ASKED_MAX: usize = 1000;
+const PENDING_QUERIES_MAX: usize = 1000;
 
 #[derive(Debug)]
-struct Asked {
+struct PendingQuery {
     host: String,
     question: Question,
     since: Utime,
-    said: Option<Result<Value, String>>,
+    reply: Option<Result<Value, String>>,
 }
 
 /// The fate of a question.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum QueryStatus {
     /// The host's answer, or its reason why there is none.
-    Said(Result<Value, String>),
+    Answered(Result<Value, String>),
     /// It has time to answer.
-    NotYet,
+    Pending,
     /// It does not answer.
-    Nothing,
+    NoAnswer,
 }
 
 /// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct Hosts {
-    heard: RefCell<BTreeMap<String, Utime>>,
+    last_heartbeat: RefCell<BTreeMap<String, Utime>>,
     /// When this leader's silences begin for hosts that it has not heard.
     began: Cell<Option<Utime>>,
     /// When most hosts were last silent.
@@ -52,21 +52,21 @@ pub struct Hosts {
     /// The last report that was taken of each host.
     reports: RefCell<BTreeMap<String, Sequence>>,
     ticked: Cell<Utime>,
-    asked: RefCell<BTreeMap<u64, Asked>>,
-    news: RefCell<Vec<TopicId>>,
+    queries: RefCell<BTreeMap<u64, PendingQuery>>,
+    changed_topics: RefCell<Vec<TopicId>>,
 }
 
 impl Hosts {
     /// The topics of new questions and replies, each once.
-    pub fn take_news(&self) -> Vec<TopicId> {
-        self.news.take()
+    pub fn take_changed_topics(&self) -> Vec<TopicId> {
+        self.changed_topics.take()
     }
     fn publish(&self, topic: Topic<'_>) {
-        self.news.borrow_mut().push(topic.id());
+        self.changed_topics.borrow_mut().push(topic.id());
     }
     /// A host has spoken.
-    pub fn hear(&self, now: Utime, host: &str) {
-        self.heard.borrow_mut().insert(host.to_owned(), now);
+    pub fn record_heartbeat(&self, now: Utime, host: &str) {
+        self.last_heartbeat.borrow_mut().insert(host.to_owned(), now);
     }
     /// Takes a report unless a newer one of its host may have been taken. `random` names a new session.
     pub fn admit(&self, host: &str, report: Sequence, random: impl FnOnce() -> u64) -> Result<(), Grant> {
@@ -93,23 +93,25 @@ impl Hosts {
         if now.since(self.ticked.replace(now)) > GAP || self.began.get().is_none() {
             self.began.set(Some(now));
         }
-        let mut asked = self.asked.borrow_mut();
-        asked.retain(|_, a| now.since(a.since) < 4 * ANSWER);
-        let overdue = asked.iter().filter(|(_, a)| now.since(a.since) > ANSWER);
+        let mut queries = self.queries.borrow_mut();
+        queries.retain(|_, a| now.since(a.since) < 4 * ANSWER);
+        let overdue = queries.iter().filter(|(_, a)| now.since(a.since) > ANSWER);
         overdue.for_each(|(id, _)| self.publish(Topic::Reply(*id)));
     }
     /// For how long a host has not spoken, in this leader's time.
     pub fn silence(&self, now: Utime, host: &str) -> Duration {
         let began = self.began.get().unwrap_or(now);
-        now.since(self.heard.borrow().get(host).map_or(began, |heard| began.max(*heard)))
+        now.since(
+            self.last_heartbeat.borrow().get(host).map_or(began, |last_heartbeat| began.max(*last_heartbeat)),
+        )
     }
     /// True for a host that should have spoken.
     pub fn is_silent(&self, now: Utime, host: &str) -> bool {
         self.silence(now, host) > SILENCE
     }
     /// True if a host has really spoken within this time.
-    pub fn was_heard_within(&self, now: Utime, host: &str, time: Duration) -> bool {
-        self.heard.borrow().get(host).is_some_and(|heard| now.since(*heard) < time)
+    pub fn has_heartbeat_within(&self, now: Utime, host: &str, time: Duration) -> bool {
+        self.last_heartbeat.borrow().get(host).is_some_and(|last_heartbeat| now.since(*last_heartbeat) < time)
     }
     /// Notes whether most hosts are silent, and gives the time since they last were.
     pub fn since_outage(&self, now: Utime, is_outage: bool) -> Duration {
@@ -120,38 +122,38 @@ impl Hosts {
     }
 
     /// Asks a host something. Asked again under the same number, this gives the answer.
-    pub fn ask(&self, now: Utime, id: u64, host: &str, server: &str, about: About) -> Heard {
-        let mut asked = self.asked.borrow_mut();
-        let Some(a) = asked.get_mut(&id) else {
-            if asked.len() >= ASKED_MAX {
-                return Heard::Nothing;
+    pub fn query(&self, now: Utime, id: u64, host: &str, server: &str, about: QuestionKind) -> QueryStatus {
+        let mut queries = self.queries.borrow_mut();
+        let Some(a) = queries.get_mut(&id) else {
+            if queries.len() >= PENDING_QUERIES_MAX {
+                return QueryStatus::NoAnswer;
             }
             let question = Question { id, server: server.to_owned(), about };
-            let new = Asked { host: host.to_owned(), question, since: now, said: None };
-            asked.insert(id, new);
+            let new = PendingQuery { host: host.to_owned(), question, since: now, reply: None };
+            queries.insert(id, new);
             self.publish(Topic::Questions(host));
-            return Heard::NotYet;
+            return QueryStatus::Pending;
         };
-        let heard = match a.said.take() {
-            Some(said) => Heard::Said(said),
-            None if now.since(a.since) > ANSWER => Heard::Nothing,
-            None => return Heard::NotYet,
+        let last_heartbeat = match a.reply.take() {
+            Some(reply) => QueryStatus::Answered(reply),
+            None if now.since(a.since) > ANSWER => QueryStatus::NoAnswer,
+            None => return QueryStatus::Pending,
         };
-        asked.remove(&id);
-        heard
+        queries.remove(&id);
+        last_heartbeat
     }
     /// Takes a host's replies, and gives it its open questions. A reply that comes again does no harm.
     ///
     /// A question is given until it is answered: the poll that takes it may be that of a dead agent.
     pub fn exchange(&self, host: &str, replies: Vec<Reply>) -> Vec<Question> {
-        let mut asked = self.asked.borrow_mut();
+        let mut queries = self.queries.borrow_mut();
         for reply in replies {
-            if let Some(a) = asked.get_mut(&reply.id).filter(|a| a.host == host) {
-                a.said = Some(reply.said);
+            if let Some(a) = queries.get_mut(&reply.id).filter(|a| a.host == host) {
+                a.reply = Some(reply.result);
                 self.publish(Topic::Reply(reply.id));
             }
         }
-        asked.values().filter(|a| a.host == host && a.said.is_none()).map(|a| a.question.clone()).collect()
+        queries.values().filter(|a| a.host == host && a.reply.is_none()).map(|a| a.question.clone()).collect()
     }
 }
 
@@ -162,11 +164,11 @@ mod tests {
     #[test]
     fn a_question_outlives_a_poll_that_nobody_reads() {
         let (hosts, now) = (Hosts::default(), Utime::from_secs(1));
-        let ask = || hosts.ask(now, 7, "a", "server", About::Console(None));
-        assert_eq!(ask(), Heard::NotYet);
+        let query = || hosts.query(now, 7, "a", "server", QuestionKind::Console(None));
+        assert_eq!(query(), QueryStatus::Pending);
         assert_eq!([hosts.exchange("a", vec![]).len(), hosts.exchange("a", vec![]).len()], [1, 1]);
-        assert!(hosts.exchange("a", vec![Reply { id: 7, said: Ok("login:".into()) }]).is_empty());
-        assert_eq!(ask(), Heard::Said(Ok("login:".into())));
+        assert!(hosts.exchange("a", vec![Reply { id: 7, result: Ok("login:".into()) }]).is_empty());
+        assert_eq!(query(), QueryStatus::Answered(Ok("login:".into())));
     }
 
     #[test]
@@ -179,7 +181,7 @@ mod tests {
             assert!(!h.is_silent(at(s), "a"), "{s}");
         }
         assert!(h.is_silent(at(161), "a"));
-        h.hear(at(161), "a");
+        h.record_heartbeat(at(161), "a");
         assert!(!h.is_silent(at(161), "a"));
         // Another member led for a while, and heard the hosts.
         h.tick(at(400));

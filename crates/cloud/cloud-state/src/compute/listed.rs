@@ -3,7 +3,7 @@
 use super::rows::Flavor;
 use super::server::Server;
 use crate::list::{Key, Listed};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 
 impl Listed for Server {
     const SORT_KEYS: &'static [&'static str] = &[
@@ -42,7 +42,7 @@ impl Listed for Server {
         &self.id
     }
     fn sort_key(&self, name: &str) -> Key {
-        let when = |t: Option<When>| t.map_or(Key::Nothing, |t| t.as_micros().into());
+        let when = |t: Option<Timestamp>| t.map_or(Key::Nothing, |t| t.as_micros().into());
         match name {
             "created_at" => self.created.as_micros().into(),
             "updated_at" => self.updated.as_micros().into(),

@@ -2,12 +2,12 @@
 
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use host_state::migration::{Endpoint, Progress};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// Nova's `migration_type`.
     MigrationKind {
         Live = "live-migration",
@@ -17,7 +17,7 @@ crate::words::words! {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// Nova's `status` of a migration.
     MigrationStatus {
         /// Live: another migration leaves its source first.
@@ -60,8 +60,8 @@ pub struct Migration {
     /// Who asked for it; nobody if the cloud or its operator's command did.
     pub user: Option<String>,
     pub project: Option<String>,
-    pub created: When,
-    pub updated: When,
+    pub created: Timestamp,
+    pub updated: Timestamp,
     /// While it follows its server's task: its status when that ends well.
     pub then: Option<MigrationStatus>,
     /// While a live migration is under way.
@@ -78,7 +78,7 @@ pub struct LiveMigration {
     pub source: Participant,
     pub target: Participant,
     /// When its status began.
-    pub since: When,
+    pub since: Timestamp,
     /// It is being aborted. This is its status unless the guest has been handed over already.
     pub abort: Option<MigrationStatus>,
     pub force_complete: bool,

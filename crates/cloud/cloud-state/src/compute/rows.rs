@@ -6,7 +6,7 @@ use super::host::{Host, Leftover, Stamp};
 use super::server::{Server, ServersBy, Size};
 use crate::index::{Entries, IndexKey};
 use crate::table::{Migration, Row};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -126,7 +126,7 @@ pub struct Flavor {
     pub specs: BTreeMap<String, String>,
     /// Projects that may take it although it is not public.
     pub projects: Vec<String>,
-    pub created: When,
+    pub created: Timestamp,
 }
 impl Flavor {
     pub fn size(&self) -> Size {
@@ -168,7 +168,7 @@ pub struct KeyPair {
     pub public: String,
     pub fingerprint: String,
     pub number: u32,
-    pub created: When,
+    pub created: Timestamp,
 }
 impl KeyPair {
     pub fn key_of(user: &str, name: &str) -> String {
@@ -203,8 +203,8 @@ pub struct Aggregate {
     pub name: String,
     pub hosts: Vec<String>,
     pub metadata: BTreeMap<String, String>,
-    pub created: When,
-    pub updated: Option<When>,
+    pub created: Timestamp,
+    pub updated: Option<Timestamp>,
 }
 impl Aggregate {
     pub fn zone(&self) -> Option<&str> {
@@ -238,7 +238,7 @@ pub struct Group {
     pub most: Option<u32>,
     pub project: String,
     pub user: String,
-    pub created: When,
+    pub created: Timestamp,
 }
 impl Row for Group {
     const PREFIX: &'static str = "compute/group/";
@@ -322,8 +322,8 @@ pub struct Action {
     pub action: String,
     pub user: String,
     pub project: String,
-    pub begun: When,
-    pub ended: Option<When>,
+    pub begun: Timestamp,
+    pub ended: Option<Timestamp>,
     /// The reason why it failed.
     pub failed: Option<String>,
     pub host: Option<String>,
@@ -342,7 +342,7 @@ pub struct ConsoleToken {
     pub server: String,
     pub host: String,
     pub kind: String,
-    pub until: When,
+    pub until: Timestamp,
 }
 impl Row for ConsoleToken {
     const PREFIX: &'static str = "compute/screen/";

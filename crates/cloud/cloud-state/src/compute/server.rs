@@ -3,12 +3,12 @@
 //!
 //! A client's `status` is derived from [`VmState`] and [`TaskState`].
 
-use super::disks::DiskOrder;
+use super::disks::DiskJob;
 use super::hardware::ServerHardware;
 use crate::index::{Amounts, Entries, IndexKey, Totals};
 use crate::table::{Migration, Row};
+use crate::timestamp::Timestamp;
 use crate::volume::Reimage;
-use crate::when::When;
 use host_state::hardware::is_default;
 use host_state::{Key, Power};
 use levels::CloudLevel;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// Nova's `vm_state`: where a server stands when nothing is going on.
     VmState {
         Building = "building",
@@ -40,7 +40,7 @@ impl VmState {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// Nova's `task_state`: what a server is busy with.
     TaskState {
         /// A step that clients do not see.
@@ -133,7 +133,7 @@ pub enum Step {
     /// The host starts the guest anew.
     Restart { hard: bool },
     /// The cloud works on disks.
-    Disks(DiskOrder),
+    Disks(DiskJob),
     /// The volume service makes the volumes ready.
     Volumes,
     /// The image service makes this image of a disk.
@@ -169,11 +169,12 @@ pub struct Task {
     /// The server's state at its end. Without one, the host's report decides.
     pub then: Option<VmState>,
     /// When the step began.
-    pub since: When,
+    pub since: Timestamp,
     /// The row of the history that it belongs to.
     pub action: String,
     /// The reason why the step has not ended yet.
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub last_error: Option<String>,
     /// It took too long or failed. The server shows an error, and the step goes on.
     pub late: bool,
 }
@@ -190,7 +191,7 @@ impl Task {
 pub struct ServerFault {
     pub code: u16,
     pub message: String,
-    pub at: When,
+    pub at: Timestamp,
 }
 
 /// How far a device is.
@@ -257,11 +258,11 @@ pub struct Server {
     pub hostname: String,
     pub project: String,
     pub user: String,
-    pub created: When,
-    pub updated: When,
-    pub launched: Option<When>,
+    pub created: Timestamp,
+    pub updated: Timestamp,
+    pub launched: Option<Timestamp>,
     /// When it was deleted. Its record stays for a while: clients ask what has changed.
-    pub ended: Option<When>,
+    pub ended: Option<Timestamp>,
     pub size: Size,
     /// Its size before a resize that nobody has confirmed.
     pub old_size: Option<Size>,
@@ -333,7 +334,7 @@ impl Server {
         self.task.as_ref()?.steps.first().map(|(_, s)| s)
     }
     /// When the present step shows as an error, unless it does already.
-    pub fn deadline(&self) -> Option<When> {
+    pub fn deadline(&self) -> Option<Timestamp> {
         let task = self.task.as_ref().filter(|t| !t.late)?;
         let seconds = match self.step()? {
             Step::Host(_) | Step::Restart { .. } => 240 + self.hardware.profile.machine.shutdown_seconds,
@@ -343,7 +344,7 @@ impl Server {
             // It has timeouts of its own.
             Step::Migration | Step::AwaitRestore => return None,
             // It waits for the operator.
-            Step::Disks(DiskOrder::AwaitClosed { .. }) => return None,
+            Step::Disks(DiskJob::AwaitClosed { .. }) => return None,
             _ => 600,
         };
         Some((task.since.utime() + Duration::from_secs(seconds)).into())
@@ -389,7 +390,7 @@ impl Server {
     /// True when one host has to hear of this change.
     pub fn differs_for_host(&self, old: &Server) -> bool {
         let quiet = |s: &Server| Server {
-            updated: When::default(),
+            updated: Timestamp::default(),
             launched: None,
             old_size: None,
             tags: Vec::new(),
@@ -443,7 +444,7 @@ impl Row for Server {
         entries.extend(self.nics.iter().map(|n| ServersBy::Port(&n.port)));
         entries.extend(self.volumes().map(ServersBy::Volume));
         for (_, step) in self.task.iter().flat_map(|t| &t.steps) {
-            if let Step::Disks(DiskOrder::Make(disks)) = step {
+            if let Step::Disks(DiskJob::Make(disks)) = step {
                 entries.extend(disks.iter().filter_map(|d| d.from.as_deref()).map(ServersBy::SourceImage));
             }
         }

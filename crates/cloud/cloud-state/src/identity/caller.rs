@@ -1,7 +1,7 @@
 //! [`Caller`]: who asks, with the roles that count now. A token only says who somebody is and what it is for;
 //! everything else is looked up each time, so a role that was taken away is gone at once.
 
-use super::rows::{Actor, Assignment, Place, Project, Tables, User};
+use super::rows::{Actor, Assignment, AssignmentTarget, Project, Tables, User};
 use super::token::{Scope, Token, micros};
 use crate::state::State;
 use http_core::Method;
@@ -82,13 +82,13 @@ impl Tables {
     }
 
     /// True when the assignment gives its role at this place.
-    pub fn counts(&self, a: &Assignment, place: &Place) -> bool {
-        match (place, a.inherited) {
-            (_, false) => a.place == *place,
-            (Place::Project(id), true) => self.projects.get(id).is_some_and(|p| {
-                let of = match &a.place {
-                    Place::Project(id) | Place::Domain(id) => id,
-                    Place::System => return false,
+    pub fn counts(&self, a: &Assignment, target: &AssignmentTarget) -> bool {
+        match (target, a.inherited) {
+            (_, false) => a.target == *target,
+            (AssignmentTarget::Project(id), true) => self.projects.get(id).is_some_and(|p| {
+                let of = match &a.target {
+                    AssignmentTarget::Project(id) | AssignmentTarget::Domain(id) => id,
+                    AssignmentTarget::System => return false,
                 };
                 self.above(p).iter().any(|above| above.id == *of)
             }),
@@ -129,19 +129,20 @@ impl Tables {
     }
 
     /// The roles that a user has at a place.
-    pub fn roles_at(&self, user: &str, place: &Place) -> BTreeSet<String> {
+    pub fn roles_at(&self, user: &str, target: &AssignmentTarget) -> BTreeSet<String> {
         // Each request asks this, so it must not read a user's assignments in all other projects.
-        let project = if let Place::Project(id) = place { self.projects.get(id) } else { None };
+        let project = if let AssignmentTarget::Project(id) = target { self.projects.get(id) } else { None };
         let above = project.into_iter().flat_map(|p| self.above(p));
-        let above = above.flat_map(|p| [Place::Project(p.id.clone()), Place::Domain(p.id.clone())]);
-        let places: Vec<String> = above.chain([place.clone()]).map(|place| place.word()).collect();
+        let above = above
+            .flat_map(|p| [AssignmentTarget::Project(p.id.clone()), AssignmentTarget::Domain(p.id.clone())]);
+        let targets: Vec<String> = above.chain([target.clone()]).map(|target| target.index_key()).collect();
         let actors = self.actors(user);
         let starts =
-            actors.iter().flat_map(|actor| places.iter().map(|at| format!("{}{at}/", actor.prefix())));
-        let here =
-            starts.flat_map(|start| self.assignments.starting(&start)).filter(|a| self.counts(a, place));
+            actors.iter().flat_map(|actor| targets.iter().map(|at| format!("{}{at}/", actor.prefix())));
+        let assignments =
+            starts.flat_map(|start| self.assignments.starting(&start)).filter(|a| self.counts(a, target));
         // (A role of a domain counts only by the roles that it implies.)
-        let all = self.with_implied(here.map(|a| a.role.clone()).collect());
+        let all = self.with_implied(assignments.map(|a| a.role.clone()).collect());
         all.into_iter().filter(|r| self.roles.get(r).is_some_and(|r| r.domain.is_none())).collect()
     }
 
@@ -160,11 +161,15 @@ impl Tables {
     /// Projects (or domains) in which a user has any role.
     pub fn entered(&self, user: &str, domains: bool) -> Vec<&Project> {
         let assigned = self.assigned(user);
-        let is_place = |p: &&Project| {
-            let place = if domains { Place::Domain(p.id.clone()) } else { Place::Project(p.id.clone()) };
-            p.is_domain() == domains && assigned.iter().any(|a| self.counts(a, &place))
+        let is_target = |p: &&Project| {
+            let target = if domains {
+                AssignmentTarget::Domain(p.id.clone())
+            } else {
+                AssignmentTarget::Project(p.id.clone())
+            };
+            p.is_domain() == domains && assigned.iter().any(|a| self.counts(a, &target))
         };
-        self.projects.iter().filter(is_place).collect()
+        self.projects.iter().filter(is_target).collect()
     }
 
     /// The roles that a trust gives to one of its tokens. `None` once the trust is gone, one of its users is
@@ -175,7 +180,7 @@ impl Tables {
             self.active_user(user).filter(|user| user.tokens_from <= token.issued)?;
         }
         let Some(project) = &trust.project else { return Some(BTreeSet::new()) };
-        let held = self.roles_at(&trust.trustor, &Place::Project(project.clone()));
+        let held = self.roles_at(&trust.trustor, &AssignmentTarget::Project(project.clone()));
         trust.roles.is_subset(&held).then(|| &self.with_implied(trust.roles.clone()) & &held)
     }
 
@@ -188,9 +193,9 @@ impl Tables {
         if is_old || token.issued < user.tokens_from {
             return None;
         }
-        let (place, domain) = match &token.scope {
+        let (target, domain) = match &token.scope {
             Scope::None => (None, None),
-            Scope::System => (Some(Place::System), None),
+            Scope::System => (Some(AssignmentTarget::System), None),
             Scope::Project(id) | Scope::Domain(id) => {
                 let p = self.active_project(id)?;
                 let is_right = p.is_domain() == matches!(token.scope, Scope::Domain(_));
@@ -198,17 +203,20 @@ impl Tables {
                 if !is_right || is_void {
                     return None;
                 }
-                let place =
-                    if p.is_domain() { Place::Domain(id.clone()) } else { Place::Project(id.clone()) };
-                (Some(place), Some(p.domain_id().to_owned()))
+                let target = if p.is_domain() {
+                    AssignmentTarget::Domain(id.clone())
+                } else {
+                    AssignmentTarget::Project(id.clone())
+                };
+                (Some(target), Some(p.domain_id().to_owned()))
             }
         };
-        let mut roles = match (&token.trust, &place) {
+        let mut roles = match (&token.trust, &target) {
             (Some(trust), _) => self.trusted_roles(trust, token)?,
-            (None, Some(place)) => self.roles_at(&token.user, place),
+            (None, Some(target)) => self.roles_at(&token.user, target),
             (None, None) => BTreeSet::new(),
         };
-        if place.is_some() {
+        if target.is_some() {
             if let Some(id) = &token.credential {
                 let c = self.credentials.get(id)?;
                 if c.expires.is_some_and(|e| e <= now) {

@@ -2,7 +2,7 @@
 
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ pub struct Trust {
     pub roles: BTreeSet<String>,
     /// Its tokens name the trustor as their user.
     pub impersonation: bool,
-    pub expires: Option<When>,
+    pub expires: Option<Timestamp>,
     /// Tokens that it still gives. Those that it gave last to their own end.
     pub remaining_uses: Option<u64>,
 }

@@ -2,8 +2,8 @@
 //! in for every command: so a password that was right once is known again by a keyed hash, until it changes.
 
 use super::password_rules::PasswordRules;
+use crate::timestamp::Timestamp;
 use crate::vault::mac;
-use crate::when::When;
 use crate::work::Password;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -97,7 +97,7 @@ impl Logins {
     }
     /// True for a user who gave too many wrong passwords, until some time after the last one, or until the
     /// lock-out was `lifted`.
-    pub fn is_locked(&self, rules: &PasswordRules, now: Utime, who: &str, lifted: Option<When>) -> bool {
+    pub fn is_locked(&self, rules: &PasswordRules, now: Utime, who: &str, lifted: Option<Timestamp>) -> bool {
         let Some((max, (count, last))) = rules.lockout_failure_attempts.zip(self.wrong.get(who)) else {
             return false;
         };

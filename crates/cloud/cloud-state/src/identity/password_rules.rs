@@ -1,6 +1,6 @@
 //! [`PasswordRules`]: the options of `[security_compliance]`. [`PasswordState`]: what they keep of a user.
 
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use http_core::query::parse_bool;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
@@ -116,13 +116,13 @@ impl PasswordRules {
 /// What the rules keep of a user. It stays empty while they are off.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct PasswordState {
-    pub expires: Option<When>,
+    pub expires: Option<Timestamp>,
     /// When the user chose the password.
-    pub chosen: Option<When>,
+    pub chosen: Option<Timestamp>,
     /// Hashes of former passwords, the latest first.
     pub former: Vec<String>,
     /// When an administrator last lifted a lock-out.
-    pub unlocked: Option<When>,
+    pub unlocked: Option<Timestamp>,
 }
 
 impl PasswordState {

@@ -2,7 +2,7 @@
 
 use super::delegation::{TrustsBy, UserCredentialsBy};
 use super::limits::LimitsBy;
-use super::rows::{Actor, Place, Tables};
+use super::rows::{Actor, AssignmentTarget, Tables};
 
 impl Tables {
     /// Removes a user, with all that is his.
@@ -33,8 +33,9 @@ impl Tables {
     }
     /// Removes a project or domain, with all that only makes sense in it.
     pub fn drop_project(&mut self, id: &str) {
-        let (project, domain) = (Place::Project(id.to_owned()), Place::Domain(id.to_owned()));
-        self.assignments.remove_all(|a| a.place == project || a.place == domain);
+        let (project, domain) =
+            (AssignmentTarget::Project(id.to_owned()), AssignmentTarget::Domain(id.to_owned()));
+        self.assignments.remove_all(|a| a.target == project || a.target == domain);
         self.credentials.remove_all(|c| c.project == id);
         self.trusts.remove_by(TrustsBy::Project(id));
         self.user_credentials.remove_by(UserCredentialsBy::Project(id));

@@ -6,7 +6,7 @@ use super::openid::{FEDERATED, FederatedId};
 use super::password_rules::PasswordState;
 use crate::index::{Entries, IndexKey};
 use crate::table::{Migration, Row};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -175,14 +175,14 @@ impl User {
         })
     }
     /// The end of the password.
-    pub fn password_expiry(&self) -> Option<When> {
+    pub fn password_expiry(&self) -> Option<Timestamp> {
         self.password_state.expires.filter(|_| !self.has_option("ignore_password_expiry"))
     }
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
         let own = json!({
             "id": self.id, "name": self.name, "domain_id": self.domain, "enabled": self.enabled,
-            "password_expires_at": self.password_expiry().map(When::micros), "options": self.options,
+            "password_expires_at": self.password_expiry().map(Timestamp::micros), "options": self.options,
         });
         add(&mut all, own);
         if let Some(p) = &self.default_project {
@@ -354,17 +354,17 @@ impl Actor {
 
 /// Where a role counts.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum AssignmentTarget {
     Project(String),
     Domain(String),
     System,
 }
-impl Place {
-    pub(super) fn word(&self) -> String {
+impl AssignmentTarget {
+    pub(super) fn index_key(&self) -> String {
         match self {
-            Place::Project(id) => format!("p/{id}"),
-            Place::Domain(id) => format!("d/{id}"),
-            Place::System => "s/all".to_owned(),
+            AssignmentTarget::Project(id) => format!("p/{id}"),
+            AssignmentTarget::Domain(id) => format!("d/{id}"),
+            AssignmentTarget::System => "s/all".to_owned(),
         }
     }
 }
@@ -373,7 +373,8 @@ impl Place {
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
     pub actor: Actor,
-    pub place: Place,
+    #[serde(rename = "place")]
+    pub target: AssignmentTarget,
     pub role: String,
     /// It counts in the projects below the place, not in the place itself.
     pub inherited: bool,
@@ -382,7 +383,7 @@ impl Row for Assignment {
     const PREFIX: &'static str = "identity/assignment/";
     fn key(&self) -> String {
         let inherited = if self.inherited { "/inherited" } else { "" };
-        format!("{}{}/{}{inherited}", self.actor.prefix(), self.place.word(), self.role)
+        format!("{}{}/{}{inherited}", self.actor.prefix(), self.target.index_key(), self.role)
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::index::{Entries, IndexKey};
 use crate::list::{Key, Listed};
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -29,8 +29,8 @@ pub struct Namespace {
 /// When a definition was created and last changed.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug)]
 pub struct Times {
-    pub created: When,
-    pub updated: When,
+    pub created: Timestamp,
+    pub updated: Timestamp,
 }
 
 /// A namespace applies to a type of resources.
@@ -38,7 +38,7 @@ pub struct Times {
 pub struct Association {
     pub prefix: Option<String>,
     pub properties_target: Option<String>,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 /// Properties that belong together. The API calls this an object.

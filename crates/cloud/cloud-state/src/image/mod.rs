@@ -2,12 +2,12 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
+mod job;
 mod metadefs;
 mod options;
-mod orders;
 mod rows;
 
+pub use job::*;
 pub use metadefs::*;
 pub use options::*;
-pub use orders::*;
 pub use rows::*;

@@ -4,7 +4,7 @@ use super::metadefs::Namespace;
 use crate::index::{Entries, IndexKey};
 use crate::list::{Key, Listed};
 use crate::table::{Migration, Row};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -25,7 +25,7 @@ crate::table::tables! {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// How far an image is.
     Status {
         /// It has no file yet.
@@ -45,7 +45,7 @@ crate::words::words! {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// The callers that see an image.
     Visibility {
         /// Its project, and others that it is shared with.
@@ -59,9 +59,9 @@ crate::words::words! {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// The answer of a project to an image that is shared with it.
-    Consent {
+    MemberStatus {
         /// Nothing yet.
         Pending = "pending",
         /// Lists show it.
@@ -96,8 +96,8 @@ pub struct Import {
     pub user: String,
     pub request: String,
     pub failure: Option<String>,
-    pub created: When,
-    pub ended: Option<When>,
+    pub created: Timestamp,
+    pub ended: Option<Timestamp>,
 }
 
 /// The one that writes an image's file.
@@ -140,9 +140,9 @@ pub struct Image {
     /// Why its work does not go on.
     pub why: Option<String>,
     /// When the work began.
-    pub since: When,
-    pub created: When,
-    pub updated: When,
+    pub since: Timestamp,
+    pub created: Timestamp,
+    pub updated: Timestamp,
 }
 
 impl Image {
@@ -266,12 +266,12 @@ impl Listed for Image {
 pub struct Member {
     pub image: String,
     pub project: String,
-    pub status: Consent,
-    pub created: When,
-    pub updated: When,
+    pub status: MemberStatus,
+    pub created: Timestamp,
+    pub updated: Timestamp,
 }
 impl Member {
-    pub fn place(image: &str, project: &str) -> String {
+    pub fn key_of(image: &str, project: &str) -> String {
         format!("{image}/{project}")
     }
     pub fn json(&self) -> Value {
@@ -285,6 +285,6 @@ impl Member {
 impl Row for Member {
     const PREFIX: &'static str = "image/member/";
     fn key(&self) -> String {
-        Member::place(&self.image, &self.project)
+        Member::key_of(&self.image, &self.project)
     }
 }

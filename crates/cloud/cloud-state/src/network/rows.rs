@@ -192,7 +192,7 @@ pub struct Range {
 
 /// A way that does not lead over the gateway.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Way {
+pub struct StaticRoute {
     pub destination: IpNet,
     pub nexthop: IpAddr,
 }
@@ -231,7 +231,8 @@ pub struct Subnet {
     /// Addresses are given out of these.
     pub ranges: Vec<Range>,
     pub dns: Vec<IpAddr>,
-    pub ways: Vec<Way>,
+    #[serde(rename = "ways")]
+    pub host_routes: Vec<StaticRoute>,
     /// The pool that it was cut from.
     pub pool: Option<String>,
     /// Only for ports of these owners, if there are any.
@@ -575,7 +576,8 @@ pub struct Router {
     pub name: String,
     pub up: bool,
     pub gateway: Option<Gateway>,
-    pub ways: Vec<Way>,
+    #[serde(rename = "ways")]
+    pub routes: Vec<StaticRoute>,
     /// Where it runs; empty while no host can take it.
     pub host: String,
     pub meta: Meta,

@@ -3,7 +3,7 @@
 //! A key lies in the sealed record of each volume and backup that needs it, so it goes with the last of them.
 
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use host_state::source::Credential;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -44,8 +44,8 @@ pub struct EncryptionSpec {
     pub key_size: Option<u64>,
     /// The compute host encrypts, not the storage.
     pub is_front_end: bool,
-    pub created: When,
-    pub updated: Option<When>,
+    pub created: Timestamp,
+    pub updated: Option<Timestamp>,
 }
 
 impl Row for EncryptionSpec {

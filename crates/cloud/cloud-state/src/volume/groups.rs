@@ -4,12 +4,12 @@
 
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// The status of a group or a group snapshot.
     GroupStatus {
         Creating = "creating",
@@ -31,7 +31,7 @@ pub struct GroupType {
     /// Otherwise only administrators see it.
     pub is_public: bool,
     pub specs: BTreeMap<String, String>,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 /// A group of volumes of one project.
@@ -51,7 +51,7 @@ pub struct Group {
     pub source_snapshot: Option<String>,
     /// The group that it was made of.
     pub source_group: Option<String>,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 /// A snapshot of each volume of a group.
@@ -66,7 +66,7 @@ pub struct GroupSnapshot {
     /// It waits for its snapshots to be made or removed (`status` says which).
     pub is_busy: bool,
     pub group_type: String,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 impl Row for GroupType {

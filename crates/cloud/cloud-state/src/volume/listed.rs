@@ -3,9 +3,9 @@
 use super::groups::{Group, GroupSnapshot, GroupType};
 use super::rows::{Attachment, Backup, Qos, Snapshot, Transfer, Volume, VolumeType};
 use crate::list::{Key, Listed};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 
-fn time(t: Option<When>) -> Key {
+fn time(t: Option<Timestamp>) -> Key {
     t.map_or(Key::Nothing, |t| t.as_micros().into())
 }
 impl Listed for Volume {

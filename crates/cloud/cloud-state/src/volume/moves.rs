@@ -5,7 +5,7 @@
 
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use host_state::disk_copy;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ pub struct Move {
     /// Attempts that have failed on a host.
     pub failures: u32,
     /// Since when the cloud's own work for it fails.
-    pub failing_since: Option<When>,
+    pub failing_since: Option<Timestamp>,
 }
 
 /// How far an attempt is. A number is that of the desired state of the volume's server: each start of its

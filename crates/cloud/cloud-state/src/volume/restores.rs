@@ -4,16 +4,16 @@
 //! cloud holds the disks and their servers still. The client never touches a disk itself: the cloud swaps
 //! the drafts in. A client that dies or stalls therefore changes nothing.
 
-use super::orders::Order;
+use super::job::VolumeJob;
 use super::rows::Status;
 use crate::index::{Entries, IndexKey};
 use crate::storage::Location;
 use crate::table::Row;
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// How far a restore is.
     RestorePhase {
         /// The client fills the drafts, and renews its lease.
@@ -32,7 +32,8 @@ pub struct RestoredDisk {
     /// The volume's id and its status before the restore. A server's own disk has none.
     pub volume: Option<(String, Status)>,
     /// The RBD id of the draft, once that is whole.
-    pub draft_id: Option<String>,
+    #[serde(rename = "draft_id")]
+    pub staging_id: Option<String>,
 }
 
 /// A restore that is under way, or has ended a short while ago.
@@ -43,7 +44,7 @@ pub struct DiskRestore {
     pub name: String,
     pub phase: RestorePhase,
     /// When the phase began, or the lease was last renewed.
-    pub since: When,
+    pub since: Timestamp,
     /// All servers that have one of the disks.
     pub servers: Vec<String>,
     pub disks: Vec<RestoredDisk>,
@@ -62,23 +63,27 @@ impl DiskRestore {
     }
 
     /// The name of a disk's draft, in the form that `backup_core::swap::draft_name` gives.
-    pub fn draft(&self, disk: &RestoredDisk) -> String {
+    pub fn staging_name(&self, disk: &RestoredDisk) -> String {
         format!("{}.loligo-restore-{:.8}", disk.location.image, self.id)
     }
 
     /// The work in Ceph that it waits for.
-    pub fn order(&self) -> Option<Order> {
+    pub fn job(&self) -> Option<VolumeJob> {
         match self.phase {
             RestorePhase::Filling => None,
             RestorePhase::Swapping => {
                 let disk = self.disks.get(self.swapped)?;
-                let draft_id = disk.draft_id.clone()?;
-                Some(Order::Replace { disk: disk.location.clone(), draft: self.draft(disk), draft_id })
+                let staging_id = disk.staging_id.clone()?;
+                Some(VolumeJob::Replace {
+                    disk: disk.location.clone(),
+                    staging: self.staging_name(disk),
+                    staging_id,
+                })
             }
             // A draft that was swapped in has lost its name, so this finds only those that are left over.
             RestorePhase::Done | RestorePhase::Failed => {
                 let disk = self.disks.get(self.discarded)?;
-                Some(Order::Delete { volume: disk.location.pool.locate(self.draft(disk)) })
+                Some(VolumeJob::Delete { volume: disk.location.pool.locate(self.staging_name(disk)) })
             }
         }
     }

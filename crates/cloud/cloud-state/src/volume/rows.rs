@@ -7,7 +7,7 @@ use super::moves::{Discard, Move, MoveResult, Swap};
 use crate::index::{Entries, IndexKey};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
 use crate::table::{Migration, Row};
-use crate::when::When;
+use crate::timestamp::Timestamp;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -120,7 +120,7 @@ const LEVEL_2_FIELDS: Migration = Migration {
     },
 };
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// A volume's status. Those that end by themselves have a [`Task`].
     Status {
         Creating = "creating",
@@ -149,7 +149,7 @@ crate::words::words! {
     }
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// The status of a snapshot or a backup.
     CopyStatus {
         Creating = "creating",
@@ -237,11 +237,12 @@ pub struct Volume {
     pub status: Status,
     pub task: Option<Task>,
     /// When the task began.
-    pub since: When,
+    pub since: Timestamp,
     /// Why it does not go on, or did not succeed.
     pub why: Option<String>,
     /// Id of its type.
-    pub kind: String,
+    #[serde(rename = "kind")]
+    pub volume_type_id: String,
     #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
     pub placement: Placement,
     pub snapshot: Option<String>,
@@ -257,8 +258,8 @@ pub struct Volume {
     pub encryption: Option<VolumeKey>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    pub created: When,
-    pub updated: Option<When>,
+    pub created: Timestamp,
+    pub updated: Option<Timestamp>,
 }
 
 impl Volume {
@@ -288,7 +289,7 @@ impl Group {
             "belongs to another project"
         } else if v.group.as_ref().is_some_and(|other| *other != self.id) {
             "is in another group"
-        } else if !self.volume_types.contains(&v.kind) {
+        } else if !self.volume_types.contains(&v.volume_type_id) {
             "has none of the group's volume types"
         } else {
             return Ok(());
@@ -309,9 +310,10 @@ pub struct Snapshot {
     /// GiB.
     pub size: u64,
     /// Id of the volume's type.
-    pub kind: String,
+    #[serde(rename = "kind")]
+    pub volume_type_id: String,
     pub status: CopyStatus,
-    pub since: When,
+    pub since: Timestamp,
     pub why: Option<String>,
     /// It is made or removed now (`status` says which), not only called so by an administrator.
     pub is_busy: bool,
@@ -322,8 +324,8 @@ pub struct Snapshot {
     pub found_as: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_snapshot: Option<String>,
-    pub created: When,
-    pub updated: Option<When>,
+    pub created: Timestamp,
+    pub updated: Option<Timestamp>,
 }
 
 /// A backup of a volume.
@@ -338,7 +340,7 @@ pub struct Backup {
     /// GiB.
     pub size: u64,
     pub status: CopyStatus,
-    pub since: When,
+    pub since: Timestamp,
     pub why: Option<String>,
     pub is_busy: bool,
     /// The backup that it has only the differences to.
@@ -356,13 +358,13 @@ pub struct Backup {
     pub image_metadata: Metadata,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<BackupEncryption>,
-    pub created: When,
-    pub updated: Option<When>,
+    pub created: Timestamp,
+    pub updated: Option<Timestamp>,
 }
 
-crate::words::words! {
+crate::string_enum::string_enum! {
     /// How far an attachment is.
-    Bond {
+    AttachmentStatus {
         Reserved = "reserved",
         Attaching = "attaching",
         Attached = "attached",
@@ -379,13 +381,13 @@ pub struct Attachment {
     pub server: Option<String>,
     pub host: Option<String>,
     pub device: Option<String>,
-    pub status: Bond,
+    pub status: AttachmentStatus,
     /// `rw` or `ro`.
     pub mode: Option<String>,
-    pub attached: Option<When>,
+    pub attached: Option<Timestamp>,
     /// The compute service made it, ours or stock's. Users end it there: the server has the disk open.
     pub is_kept: bool,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 /// A volume on its way to another project.
@@ -399,7 +401,7 @@ pub struct Transfer {
     pub from: String,
     /// The volume's snapshots stay behind.
     pub no_snapshots: bool,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 /// A type of volumes.
@@ -413,7 +415,7 @@ pub struct VolumeType {
     pub projects: Vec<String>,
     pub specs: Metadata,
     pub qos: Option<String>,
-    pub created: When,
+    pub created: Timestamp,
 }
 
 /// The type of a project's volumes that name none.
@@ -460,7 +462,7 @@ pub struct Gone {
     /// Of a volume.
     #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
     pub placement: Placement,
-    pub since: When,
+    pub since: Timestamp,
 }
 
 /// A volume whose RBD image may lack the exclusive lock.
@@ -480,7 +482,7 @@ impl Row for Volume {
     fn index(&self, entries: &mut Entries<Volume>) {
         entries.add(VolumesBy::All).rank(self.created.as_micros());
         entries.add(VolumesBy::Project(&self.project)).rank(self.created.as_micros());
-        entries.add(VolumesBy::Type(&self.kind));
+        entries.add(VolumesBy::Type(&self.volume_type_id));
         entries.extend(self.group.as_deref().map(VolumesBy::Group));
         if let Some(backend) = &self.placement.backend {
             entries.add(VolumesBy::Backend(backend)).sum([self.size, 0, 0]);

@@ -1,22 +1,25 @@
 //! Statuses that follow from other records.
 
-use super::rows::{AttachmentsBy, Backup, BackupsBy, Bond, CopyStatus, Status, Tables, Volume, VolumesBy};
-use crate::when::When;
+use super::rows::{
+    AttachmentStatus, AttachmentsBy, Backup, BackupsBy, CopyStatus, Status, Tables, Volume, VolumesBy,
+};
+use crate::timestamp::Timestamp;
 
 /// The status that a volume has by its attachments. Others, like `extending`, are not touched.
-pub fn settle(all: &mut Tables, now: When, volume: &str) {
+pub fn settle(all: &mut Tables, now: Timestamp, volume: &str) {
     let Some(v) = all.volumes.get(volume) else { return };
-    let has = |bond: Bond| all.attachments.by(AttachmentsBy::Volume(volume)).any(|a| a.status == bond);
+    let has =
+        |bond: AttachmentStatus| all.attachments.by(AttachmentsBy::Volume(volume)).any(|a| a.status == bond);
     let is_bound = matches!(
         v.status,
         Status::Available | Status::Reserved | Status::Attaching | Status::InUse | Status::Detaching
     );
     // (The first that fits: one server is enough to have it in use.)
     let states = [
-        (Bond::Attached, Status::InUse),
-        (Bond::Detaching, Status::Detaching),
-        (Bond::Attaching, Status::Attaching),
-        (Bond::Reserved, Status::Reserved),
+        (AttachmentStatus::Attached, Status::InUse),
+        (AttachmentStatus::Detaching, Status::Detaching),
+        (AttachmentStatus::Attaching, Status::Attaching),
+        (AttachmentStatus::Reserved, Status::Reserved),
     ];
     let status = states.into_iter().find(|(bond, _)| has(*bond)).map_or(Status::Available, |(_, s)| s);
     if is_bound && status != v.status {
@@ -26,12 +29,12 @@ pub fn settle(all: &mut Tables, now: When, volume: &str) {
 }
 
 /// True while something is being made of this image, snapshot, volume or backup.
-pub fn is_wanted(all: &Tables, id: &str) -> bool {
+pub fn is_source_in_use(all: &Tables, id: &str) -> bool {
     all.volumes.totals(VolumesBy::Source(id)).count + all.backups.totals(BackupsBy::Source(id)).count > 0
 }
 
 /// A volume is not read any more.
-pub fn free(all: &mut Tables, now: When, volume: &str, from: Status, why: Option<&String>) {
+pub fn free(all: &mut Tables, now: Timestamp, volume: &str, from: Status, why: Option<&String>) {
     let Some(v) = all.volumes.get(volume).filter(|v| v.status == from).cloned() else { return };
     let why = why.cloned().or(v.why.clone());
     all.save(Volume { status: Status::Available, updated: Some(now), why, ..v });
@@ -39,7 +42,7 @@ pub fn free(all: &mut Tables, now: When, volume: &str, from: Status, why: Option
 }
 
 /// An image was made of a volume, or was not, for this reason.
-pub fn copied(all: &mut Tables, now: When, volume: &str, why: Option<&String>) {
+pub fn copied(all: &mut Tables, now: Timestamp, volume: &str, why: Option<&String>) {
     free(all, now, volume, Status::Uploading, why);
 }
 

@@ -33,8 +33,8 @@ impl Charged for Volume {
         let counts = vec![
             ("volumes".into(), 1),
             ("gigabytes".into(), size),
-            (format!("volumes/{}", self.kind), 1),
-            (format!("gigabytes/{}", self.kind), size),
+            (format!("volumes/{}", self.volume_type_id), 1),
+            (format!("gigabytes/{}", self.volume_type_id), size),
         ];
         Charge { project: self.project.clone(), counts }
     }
@@ -47,8 +47,8 @@ impl Charged for Snapshot {
         let counts = vec![
             ("snapshots".into(), 1),
             ("gigabytes".into(), self.size),
-            (format!("snapshots/{}", self.kind), 1),
-            (format!("gigabytes/{}", self.kind), self.size),
+            (format!("snapshots/{}", self.volume_type_id), 1),
+            (format!("gigabytes/{}", self.volume_type_id), self.size),
         ];
         Charge { project: self.project.clone(), counts }
     }
@@ -58,7 +58,9 @@ impl Charged for Move {
         &mut all.moves
     }
     fn charge(&self) -> Charge {
-        let counts = |kind| vec![(format!("volumes/{kind}"), 1), (format!("gigabytes/{kind}"), self.size)];
+        let counts = |volume_type| {
+            vec![(format!("volumes/{volume_type}"), 1), (format!("gigabytes/{volume_type}"), self.size)]
+        };
         Charge {
             project: self.project.clone(),
             counts: self.volume_type.as_ref().map(counts).unwrap_or_default(),

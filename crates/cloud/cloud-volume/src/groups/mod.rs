@@ -10,8 +10,8 @@ use crate::common::{
     ZONE, check_zone, invalid, is_admin, listable, need_admin, page, project, refusal, whole,
 };
 use crate::quotas::check;
-use crate::volumes::{self, Wanted};
-use crate::{find, kinds, move_status};
+use crate::volumes::{self, VolumeSpec};
+use crate::{find, move_status, volume_types};
 use cloud_api::volume::groups::{
     self as api, CreateGroup, CreateGroupFromSource, DeleteGroup, GroupCreated, GroupDetails, GroupList,
     GroupQuery, GroupResponse, ResetStatus, Summary, UpdateGroup,
@@ -151,8 +151,10 @@ pub fn create(
     check_zone(body.availability_zone.as_deref(), [ZONE])?;
     let group_type = types::named(ctx, state, &body.group_type)?;
     types::check_specs(group_type)?;
-    let ids =
-        body.volume_types.iter().map(|name| Ok(kinds::choose(ctx, state, Some(name), None)?.id.clone()));
+    let ids = body
+        .volume_types
+        .iter()
+        .map(|name| Ok(volume_types::choose(ctx, state, Some(name), None)?.id.clone()));
     let volume_types: BTreeSet<String> = ids.collect::<Result<_, Fault>>()?;
     if volume_types.is_empty() {
         return Err(invalid("A group needs at least one volume type.").into());
@@ -168,23 +170,24 @@ pub fn create_from_source(
     CreateGroupFromSource { source: body }: CreateGroupFromSource,
 ) -> Result<Accepted<GroupCreated>, Halt> {
     let all = &state.volume;
-    let (like, wanted): (_, Vec<Wanted>) = match (&body.group_snapshot_id, &body.source_group_id) {
+    let (like, spec): (_, Vec<VolumeSpec>) = match (&body.group_snapshot_id, &body.source_group_id) {
         (Some(id), None) => {
             let snapshot = find::group_snapshot(ctx, state, id)?;
             if snapshot.status != GroupStatus::Available {
                 return Err(refuse(format!("Group snapshot {id} is {}.", snapshot.status.word())).into());
             }
             let parts = all.snapshots.by(SnapshotsBy::GroupSnapshot(id));
-            let wanted = parts.map(|s| Wanted { snapshot: Some(s.id.clone()), ..Wanted::default() });
-            (find::group(ctx, state, &snapshot.group)?, wanted.collect())
+            let spec = parts.map(|s| VolumeSpec { snapshot: Some(s.id.clone()), ..VolumeSpec::default() });
+            (find::group(ctx, state, &snapshot.group)?, spec.collect())
         }
         (None, Some(id)) => {
-            let wanted = members(all, id).map(|v| Wanted { source: Some(v.id.clone()), ..Wanted::default() });
-            (available(ctx, state, id)?, wanted.collect())
+            let spec =
+                members(all, id).map(|v| VolumeSpec { source: Some(v.id.clone()), ..VolumeSpec::default() });
+            (available(ctx, state, id)?, spec.collect())
         }
         _ => return Err(invalid("Give either 'group_snapshot_id' or 'source_group_id'.").into()),
     };
-    if wanted.is_empty() {
+    if spec.is_empty() {
         return Err(refuse("The source is empty. No group will be created.").into());
     }
     let mut group = Group {
@@ -194,10 +197,10 @@ pub fn create_from_source(
         source_group: body.source_group_id,
         ..new(ctx, state, &like.group_type, like.volume_types.clone())?
     };
-    for wanted in wanted {
-        let v = volumes::add(ctx, state, wanted)?;
+    for spec in spec {
+        let v = volumes::add(ctx, state, spec)?;
         // A snapshot's volume may have left its group, and changed its type.
-        group.volume_types.insert(v.kind.clone());
+        group.volume_types.insert(v.volume_type_id.clone());
         state.volume.save(Volume { group: Some(group.id.clone()), ..v });
     }
     Ok(created(state, group))

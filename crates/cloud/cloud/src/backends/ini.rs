@@ -74,7 +74,7 @@ impl Section {
             .with_context(|| format!("[{}] {key} = {text:.100}: expected {expected}", self.name))
     }
     /// A value of enumerated words, whose case does not count. `parse` gets it in lower case.
-    fn word<T>(
+    fn keyword<T>(
         &mut self,
         key: &str,
         expected: &str,
@@ -142,7 +142,7 @@ fn portal(text: &str, port: u16) -> Option<SocketAddr> {
 
 /// A backend's iSCSI gateways, by the keys of Cinder's LVM driver; and the protocol of types that name none.
 fn gateways(section: &mut Section) -> anyhow::Result<(Protocol, Option<Gateways>)> {
-    let protocol = section.word("target_protocol", "iscsi or rbd", |text| match text {
+    let protocol = section.keyword("target_protocol", "iscsi or rbd", |text| match text {
         "iscsi" => Some(Protocol::Iscsi),
         "rbd" => Some(Protocol::Rbd),
         _ => None,
@@ -290,7 +290,7 @@ impl Reader {
     fn backups(&mut self, default: &mut Section) -> anyhow::Result<()> {
         const KEYS: [&str; 3] = ["backup_ceph_pool", "backup_ceph_user", "backup_ceph_conf"];
         let is_ceph = |driver: &str| driver.starts_with("cinder.backup.drivers.ceph").then_some(());
-        default.word("backup_driver", "cinder.backup.drivers.ceph, as all is stored in RBD", is_ceph)?;
+        default.keyword("backup_driver", "cinder.backup.drivers.ceph, as all is stored in RBD", is_ceph)?;
         if default.has_any(&KEYS) {
             let mut pool = Storage::default().backups;
             let access = default.pool(&mut pool, KEYS)?;
@@ -334,12 +334,12 @@ impl Reader {
         let is_ignored =
             |text: &str| [("unmap", false), ("ignore", true)].into_iter().find(|m| m.0 == text).map(|m| m.1);
         store.ignores_discard =
-            section.word("hw_disk_discard", "unmap or ignore", is_ignored)?.unwrap_or(false);
+            section.keyword("hw_disk_discard", "unmap or ignore", is_ignored)?.unwrap_or(false);
         let expected = format!(
             "such as network=writeback; the modes are default, {}",
             CacheMode::ALL.map(|(_, name)| name).join(", ")
         );
-        for (kind, mode) in section.word("disk_cachemodes", &expected, cache_modes)?.unwrap_or_default() {
+        for (kind, mode) in section.keyword("disk_cachemodes", &expected, cache_modes)?.unwrap_or_default() {
             match kind.as_str() {
                 "network" => store.cache_mode = mode,
                 _ => self.warnings.push(meaningless(&section.name, &format!("disk_cachemodes for {kind}"))),

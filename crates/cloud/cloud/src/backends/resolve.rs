@@ -37,7 +37,7 @@ struct Findings {
 
 /// `images` is the pool of images, if this one may be of the same cluster and have clones of them.
 async fn examine(local: Local, pool: CephPool, images: Option<String>) -> Result<Findings, Fail> {
-    let (monitors, user, mut warnings) = (Monitors::ask(&local).await?, pool.account.entity(), Vec::new());
+    let (monitors, user, mut warnings) = (Monitors::fetch(&local).await?, pool.account.entity(), Vec::new());
     let obstacle = match disks::pool(&local, &pool.name).await {
         Ok(open) => match disks::data_pool(&open).await {
             Ok(_) => rights::missing(&open, &pool, true).await,
@@ -89,8 +89,8 @@ async fn own_fsid(ceph: &Ceph, requests: &Requests) -> anyhow::Result<Option<Str
     let Ok(conf) = ceph.own_conf(HOST_USER) else { return Ok(None) };
     let reached = async {
         loop {
-            let seen = requests.ensemble.machine().here().ceph.as_ref().map(|own| own.fsid.clone());
-            match seen.or_else(|| fsid_of(&conf)) {
+            let observed = requests.raft_group.machine().local().ceph.as_ref().map(|own| own.fsid.clone());
+            match observed.or_else(|| fsid_of(&conf)) {
                 Some(fsid) => return fsid,
                 None => sleep(POLL).await,
             }
@@ -225,7 +225,7 @@ async fn prepare(
     let mut for_hosts = update.backends.iter().map(|b| &b.pool).chain(update.disks.iter().map(|d| &d.pool));
     let has_gateways = update.backends.iter().any(|backend| backend.gateways.is_some());
     if (has_gateways || for_hosts.any(|pool| pool.account != Account::own(HOST_USER)))
-        && requests.ensemble.machine().state().tls().is_none()
+        && requests.raft_group.machine().state().tls().is_none()
     {
         warnings.push(
             "the cloud has no TLS, so hosts get their disks' keys in the clear (`loligo tls enable`)"
@@ -264,13 +264,13 @@ pub async fn apply_cloud_conf(
     }
     let digest = Sha256::digest(serde_json::to_vec(&definitions)?);
     let digest = u64::from_le_bytes(std::array::from_fn(|n| digest[n]));
-    let member = requests.ensemble.machine().view().own.name.clone();
+    let member = requests.raft_group.machine().view().own.name.clone();
     let is_applied = || ceph.storage(|s| s.applied.get(&member) == Some(&digest));
     if is_applied() {
         return Ok(());
     }
     // A read is answered only from a state with every change that was acknowledged.
-    let read = timeout(MAJORITY_TIMEOUT, requests.ask(Request::new(Method::Get, "/identity/v3"))).await;
+    let read = timeout(MAJORITY_TIMEOUT, requests.request(Request::new(Method::Get, "/identity/v3"))).await;
     if !read.is_ok_and(|answer| answer.status == 200) {
         tracing::error!(
             "no majority: cloud.conf's storage settings wait for the next start, or `backend apply`"
@@ -343,16 +343,16 @@ pub struct Summary {
 
 /// All backends, as this member sees them.
 pub fn summaries(requests: &Requests) -> Vec<Summary> {
-    let machine = requests.ensemble.machine();
-    let (here, all) = (machine.here(), &machine.state().volume);
+    let machine = requests.raft_group.machine();
+    let (local, all) = (machine.local(), &machine.state().volume);
     let summaries = all.storage().backends.values().map(|backend| {
-        let (state, reason) = match (&backend.disabled, here.backends.get(&backend.name)) {
+        let (state, reason) = match (&backend.disabled, local.backends.get(&backend.name)) {
             (Some(reason), _) => ("disabled", Some(reason.clone())),
             (None, Some(Health::Up(_))) => ("up", None),
             (None, Some(Health::Down(why))) => ("down", Some(why.clone())),
             (None, None) => ("down", Some("it was not reached yet".to_owned())),
         };
-        let fsid = scheduler::fsid(here, backend);
+        let fsid = scheduler::fsid(local, backend);
         Summary {
             name: backend.name.clone(),
             cluster: fsid.map(str::to_owned),
@@ -362,7 +362,7 @@ pub fn summaries(requests: &Requests) -> Vec<Summary> {
             reason,
             secret_uuid: fsid.map(|fsid| scheduler::secret_for_nova(backend, fsid)),
             owner: backend.owner,
-            capabilities: scheduler::capabilities(here, all, backend),
+            capabilities: scheduler::capabilities(local, all, backend),
         }
     });
     summaries.collect()

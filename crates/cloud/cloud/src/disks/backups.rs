@@ -6,7 +6,7 @@
 //! restore compares them, so nobody gets a disk back that is not the one that he saved. They also find the
 //! differences when the volume has lost the snapshot of the backup before.
 
-use super::flight::Budget;
+use super::budget::Budget;
 use super::overwrite::{refill, resume};
 use super::unpack::{PIECE, changed};
 use super::{At, Fail, Stop, build, check_snap_remains, open, open_at, remove, remove_snap, volumes, with};
@@ -42,8 +42,8 @@ fn sum(bytes: &[u8]) -> Sum {
 }
 
 /// The object beside a backup, by its mark: `backup.<id>` and this word.
-fn beside(mark: &str, word: &str) -> String {
-    format!("{}.{word}", mark.split(".snap.").next().unwrap_or(mark))
+fn beside(mark: &str, suffix: &str) -> String {
+    format!("{}.{suffix}", mark.split(".snap.").next().unwrap_or(mark))
 }
 
 /// The checksums of a backup for so many pieces.
@@ -172,7 +172,7 @@ async fn copy<R: Host>(
     let one = async |piece: u64| {
         stop.check()?;
         let offset = piece * PIECE;
-        let _room = Budget::between(source.pool(), backups).room(PIECE).await;
+        let _permit = Budget::between(source.pool(), backups).acquire(PIECE).await;
         let bytes = source.read(offset, PIECE.min(size - offset)).await?;
         // A snapshot that was made elsewhere may end within a piece. The backup has zeros there.
         let missing = PIECE as usize - bytes.len();
@@ -191,7 +191,12 @@ async fn copy<R: Host>(
 }
 
 /// Writes a backup into a volume's draft, and compares each piece with its checksum.
-async fn copy_back(base: &Image<Local>, mark: &str, draft: &Image<Local>, stop: &Stop) -> Result<(), Fail> {
+async fn copy_back(
+    base: &Image<Local>,
+    mark: &str,
+    new_image: &Image<Local>,
+    stop: &Stop,
+) -> Result<(), Fail> {
     const WHAT: &str = "copying from the backup";
     let length = base.size();
     let sums = sums(base.pool(), mark, length.div_ceil(PIECE) as usize).await?;
@@ -211,15 +216,15 @@ async fn copy_back(base: &Image<Local>, mark: &str, draft: &Image<Local>, stop: 
         let offset = piece * PIECE;
         if !there.contains(&piece) || offset >= length {
             check(piece, ZEROS)?;
-            return draft.write_zeroes(offset, PIECE.min(draft.size() - offset)).await;
+            return new_image.write_zeroes(offset, PIECE.min(new_image.size() - offset)).await;
         }
 
-        let _room = Budget::between(base.pool(), draft.pool()).room(PIECE).await;
+        let _permit = Budget::between(base.pool(), new_image.pool()).acquire(PIECE).await;
         let bytes = base.read(offset, PIECE.min(length - offset)).await?;
         check(piece, sum(&bytes))?;
-        write(draft, offset, &bytes).await
+        write(new_image, offset, &bytes).await
     };
-    let done = sync::each(AT_ONCE, 0..draft.size().div_ceil(PIECE), &one).await;
+    let done = sync::each(AT_ONCE, 0..new_image.size().div_ceil(PIECE), &one).await;
 
     // Backups of stock's service have no checksums that would show this.
     check_snap_remains(base).await?;
@@ -248,7 +253,7 @@ pub async fn restore(
     volumes::create(&pools, volume, bytes, &Content::Empty, None, layout, stop).await?;
 
     with(open_at(backups, &from.base, &from.mark).await?, async |base: &Image<Local>| {
-        let fill = async |draft: &Image<Local>| copy_back(base, &from.mark, draft, stop).await;
+        let fill = async |new_image: &Image<Local>| copy_back(base, &from.mark, new_image, stop).await;
         refill(of_volumes, volume, fill).await
     })
     .await
@@ -268,8 +273,8 @@ pub async fn unbackup<R: Host>(backups: Pool<R>, c: &Saved) -> Result<(), Fail> 
     if is_last {
         remove(&backups, &c.base).await?;
     }
-    for word in ["sums", "meta"] {
-        match backups.remove(beside(&c.mark, word)).await {
+    for suffix in ["sums", "meta"] {
+        match backups.remove(beside(&c.mark, suffix)).await {
             Ok(()) | Err(Errno::ENOENT) => {}
             Err(e) => return Err(e).at("facts of the backup"),
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use types::{EntityName, Errno};
 
 /// Seconds for which a guest is shut out. It would write again after the cluster's usual hour.
-const SHUT_OUT: u64 = 365 * 86_400;
+const BLOCKLIST_SECONDS: u64 = 365 * 86_400;
 
 /// Shuts all other clients of an image out of the cluster. The image's next writer breaks their lock.
 pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
@@ -20,7 +20,7 @@ pub async fn fence<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
         clients => clients.at(&what)?,
     };
     for client in clients {
-        shut_out(&pool.rados, &client, SHUT_OUT).await.at(&what)?;
+        shut_out(&pool.rados, &client, BLOCKLIST_SECONDS).await.at(&what)?;
         tracing::warn!("{client} is shut out of the cluster: it had {name}, and its host does not answer");
     }
     Ok(())

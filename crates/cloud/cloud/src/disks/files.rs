@@ -2,14 +2,14 @@
 //!
 //! Memory is bounded: a few pieces are on their way at a time, and whoever brings bytes waits for them.
 
-use super::flight::Budget;
+use super::budget::Budget;
 use super::intake::{Pieces, fill};
 use super::{At, Fail, Stop, build, defaults, open, open_at, remove, volumes, with};
 use bytes::Bytes;
 use cloud_core::image::Content;
 use rados::Local;
 use rados_core::Pool;
-use rbd_core::{Draft, Image, Open};
+use rbd_core::{Image, ImageBuilder, Open};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -22,18 +22,18 @@ const AT_ONCE: usize = 4;
 /// A client that takes nothing for so long is gone.
 const READER_TIME: Duration = Duration::from_secs(60);
 /// An upload that nobody is seen at is looked for again after this.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Fills a new image, and does `then` with the result. The image is open meanwhile, so the trash leaves it
 /// alone.
 async fn fill_open<T>(
     images: &Pool<Local>,
-    draft: Draft<Local>,
+    new_image: ImageBuilder<Local>,
     pieces: Pieces,
     then: impl AsyncFnOnce(Result<Content, Fail>) -> Result<T, Fail>,
 ) -> Result<T, Fail> {
-    let (id, how, budget) = (draft.id().to_owned(), Open::default(), Budget::between(images, images));
-    match tokio::join!(fill(draft, &budget, pieces), Image::open_id(images, &id, &how)) {
+    let (id, how, budget) = (new_image.id().to_owned(), Open::default(), Budget::between(images, images));
+    match tokio::join!(fill(new_image, &budget, pieces), Image::open_id(images, &id, &how)) {
         (filled, Ok(image)) => with(image, async |_: &Image<Local>| then(filled).await).await,
         (_, Err(e)) => then(Err(e).at("opening the new image")).await,
     }
@@ -57,8 +57,9 @@ pub async fn store(
     committed: impl AsyncFnOnce(Result<Content, Fail>) -> bool,
 ) -> Result<(), Fail> {
     let data_pool = defaults(&images).await?.data_pool;
-    let begin = async || Draft::with_data_pool(&images, data_pool, &id, order, length.unwrap_or(0)).await;
-    let draft = match begin().await {
+    let begin =
+        async || ImageBuilder::with_data_pool(&images, data_pool, &id, order, length.unwrap_or(0)).await;
+    let new_image = match begin().await {
         // An upload that broke off has left something.
         Err(Errno::EEXIST) if super::id(&images, &id).await.at(&id)? == leftover => {
             remove(&images, &id).await?;
@@ -67,8 +68,8 @@ pub async fn store(
         first => first,
     }
     .at(&id)?;
-    let made = draft.id().to_owned();
-    let counts = fill_open(&images, draft, pieces, async |filled| Ok(committed(filled).await)).await?;
+    let made = new_image.id().to_owned();
+    let counts = fill_open(&images, new_image, pieces, async |filled| Ok(committed(filled).await)).await?;
     // (A later upload may have the name by now.)
     if counts || super::id(&images, &id).await.at(&id)? != Some(made) {
         Ok(())
@@ -156,8 +157,8 @@ pub async fn copy_disk(
             volumes::NewImage { pool: &images, name: new, bytes: size, order }
                 .copy(disk, None, &stop)
                 .await?;
-            let seal = async |file: &Image<Local>| volumes::take(file, volumes::IMAGE_SNAP).await;
-            with(open(&images, new).await?, seal).await
+            let take_snapshot = async |file: &Image<Local>| volumes::take(file, volumes::IMAGE_SNAP).await;
+            with(open(&images, new).await?, take_snapshot).await
         })
         .await?;
         Ok(Content {
@@ -189,8 +190,8 @@ pub async fn store_copy(images: Pool<Local>, id: String, order: u8, pieces: Piec
     let mut content = None;
     build(&images, &id, async |new: &str| {
         let data_pool = defaults(&images).await?.data_pool;
-        let draft = Draft::with_data_pool(&images, data_pool, new, order, 0).await.at(new)?;
-        content = Some(fill_open(&images, draft, pieces, async |filled| filled).await?);
+        let new_image = ImageBuilder::with_data_pool(&images, data_pool, new, order, 0).await.at(new)?;
+        content = Some(fill_open(&images, new_image, pieces, async |filled| filled).await?);
         Ok(())
     })
     .await?;
@@ -208,7 +209,7 @@ pub async fn is_stored(images: Pool<Local>, id: String) -> Result<bool, Fail> {
             }
         }
         if !is_last {
-            sleep(LOOK_AGAIN).await;
+            sleep(RECHECK_INTERVAL).await;
         }
     }
     Ok(false)

@@ -79,7 +79,7 @@ async fn check_no_osd(rados: &Local, addresses: &BTreeSet<IpAddr>, seconds: u32)
     Ok(())
 }
 
-/// Succeeds if the addresses can be blocklisted: see `FenceOrder::Probe`.
+/// Succeeds if the addresses can be blocklisted: see `FenceJob::Probe`.
 pub async fn probe(
     rados: Local,
     user: &str,
@@ -133,14 +133,14 @@ pub async fn barrier(mut pool: Pool<Local>) -> Result<(), Fail> {
     pool.rados.await_map(None).await;
     let of_data = async {
         if let Ok(Some(data)) = super::data_pool(&pool).await {
-            ask_primaries(&Pool { id: data.id, ..pool.clone() }).await;
+            query_primaries(&Pool { id: data.id, ..pool.clone() }).await;
         }
     };
-    tokio::join!(ask_primaries(&pool), of_data);
+    tokio::join!(query_primaries(&pool), of_data);
     Ok(())
 }
 
-async fn ask_primaries(pool: &Pool<Local>) {
+async fn query_primaries(pool: &Pool<Local>) {
     let (map, locator, mut objects) = (pool.rados.map(), ObjectLocator::pool(pool.id), BTreeMap::new());
     let (count, mut pgs) = (map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize), BTreeSet::new());
     for object in (0..64 * count).map(|n| format!("fence.{n}")) {

@@ -1,13 +1,13 @@
 //! [`fill`]: writes a file into a new image, and adds up its checksums. Each checksum has a thread.
 
-use super::flight::{self, Budget, Room, Writes};
+use super::budget::{self, Budget, Permit, Writes};
 use super::{At, Fail, volumes};
 use aws_lc_rs::digest::{Context, SHA512};
 use bytes::{Bytes, BytesMut};
 use cloud_core::image::Content;
 use diskimage::Checksum;
 use rados::Local;
-use rbd_core::Draft;
+use rbd_core::ImageBuilder;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 use tokio::sync::mpsc::Receiver;
@@ -23,7 +23,7 @@ const WHAT: &str = "storing the image's file";
 pub type Pieces = Receiver<Option<Bytes>>;
 
 /// A part of the file. Its room is free when it is written and both checksums have it.
-type Chunk = Arc<(Bytes, Room)>;
+type Chunk = Arc<(Bytes, Permit)>;
 
 /// A checksum on its thread.
 struct Sum<T> {
@@ -53,7 +53,7 @@ impl<T: Send + 'static> Sum<T> {
 /// Begins a write for each chunk of a file, and gives its content as that of a raw disk.
 async fn cut(
     mut pieces: Pieces,
-    draft: &Rc<Draft<Local>>,
+    new_image: &Rc<ImageBuilder<Local>>,
     budget: &Budget,
     writes: &mut Writes,
 ) -> Result<Content, Fail> {
@@ -61,14 +61,14 @@ async fn cut(
     let sha512 = Sum::start(Context::new(&SHA512), Context::update);
     let mut end = 0;
     let mut pass = async |buffer: BytesMut| {
-        let chunk = Arc::new((buffer.freeze(), budget.room(CHUNK as u64).await));
+        let chunk = Arc::new((buffer.freeze(), budget.acquire(CHUNK as u64).await));
         md5.add(&chunk);
         sha512.add(&chunk);
-        let (draft, offset) = (draft.clone(), end);
+        let (new_image, offset) = (new_image.clone(), end);
         end += chunk.0.len() as u64;
         writes.begin(async move {
-            for (at, part) in flight::parts(offset, &chunk.0) {
-                draft.write(at, part).await.at(WHAT)?;
+            for (at, part) in budget::parts(offset, &chunk.0) {
+                new_image.write(at, part).await.at(WHAT)?;
             }
             Ok(())
         })
@@ -96,11 +96,11 @@ async fn cut(
 
 /// Writes a file, and seals the image if the file is whole. No write is under way afterwards. The sender of
 /// the pieces waits while too many bytes are on their way.
-pub async fn fill(draft: Draft<Local>, budget: &Budget, pieces: Pieces) -> Result<Content, Fail> {
-    let (draft, mut writes) = (Rc::new(draft), Writes::default());
-    let content = cut(pieces, &draft, budget, &mut writes).await;
+pub async fn fill(new_image: ImageBuilder<Local>, budget: &Budget, pieces: Pieces) -> Result<Content, Fail> {
+    let (new_image, mut writes) = (Rc::new(new_image), Writes::default());
+    let content = cut(pieces, &new_image, budget, &mut writes).await;
     let content = writes.land().await.and(content)?;
-    let draft = Rc::into_inner(draft).expect("all writes have ended");
-    draft.seal(content.size, volumes::IMAGE_SNAP).await.at(WHAT)?;
+    let new_image = Rc::into_inner(new_image).expect("all writes have ended");
+    new_image.finish(content.size, volumes::IMAGE_SNAP).await.at(WHAT)?;
     Ok(content)
 }

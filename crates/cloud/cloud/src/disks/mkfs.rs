@@ -3,7 +3,7 @@
 //! The tool writes into a sparse file in memory, so it needs no privilege, and a crash leaves nothing behind.
 //! Only the file's data reach the image, which stays thin.
 
-use super::flight::{self, Budget, Writes};
+use super::budget::{self, Budget, Writes};
 use super::{At, Fail, Stop};
 use bytes::Bytes;
 use cloud_core::compute::FileSystem;
@@ -47,12 +47,12 @@ async fn copy<R: Host>(file: &File, disk: &Image<R>, writes: &mut Writes, stop: 
     let mut from = 0;
     while let Some((at, length)) = next_data(file, from).map_err(failed)? {
         stop.check().at("formatting a disk")?;
-        let (room, disk) = (Budget::between(disk.pool(), disk.pool()).room(length).await, disk.clone());
+        let (permit, disk) = (Budget::between(disk.pool(), disk.pool()).acquire(length).await, disk.clone());
         let mut data = vec![0; length as usize];
         file.read_exact_at(&mut data, at).map_err(failed)?;
         writes.begin(async move {
-            let _room = room;
-            flight::write(&disk, at, &Bytes::from(data)).await
+            let _permit = permit;
+            budget::write(&disk, at, &Bytes::from(data)).await
         })?;
         from = at + length;
     }
@@ -128,9 +128,9 @@ fn run(Tool { program, options, package }: Tool, label: Option<&str>, bytes: u64
     if status.success() {
         return Ok(disk);
     }
-    let mut said = Vec::new();
-    errors.rewind().and_then(|()| errors.take(300).read_to_end(&mut said)).map_err(failed)?;
-    Err(Fail::never(format!("{program} failed ({status}): {}", String::from_utf8_lossy(&said).trim())))
+    let mut output = Vec::new();
+    errors.rewind().and_then(|()| errors.take(300).read_to_end(&mut output)).map_err(failed)?;
+    Err(Fail::never(format!("{program} failed ({status}): {}", String::from_utf8_lossy(&output).trim())))
 }
 
 #[cfg(test)]

@@ -8,11 +8,11 @@
 //! ([`remove`]), and from there when nobody needs its bytes ([`trash`]).
 
 pub mod backups;
+mod budget;
 mod encryption;
 pub mod exports;
 pub mod fence;
 pub mod files;
-mod flight;
 pub mod hosts;
 mod intake;
 pub mod manage;
@@ -155,7 +155,7 @@ async fn id<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<String>, Errno
 /// The image that [`overwrite`] fills beside a disk. A disk has one order at a time, so one name serves, and
 /// a successor finds the draft by it.
 fn draft_name(name: &str) -> String {
-    backup_core::swap::draft_name(name, 0)
+    backup_core::swap::staging_name(name, 0)
 }
 
 /// Makes an image, if there is none of this name. `make` gets the name that it has meanwhile.
@@ -178,8 +178,13 @@ pub async fn build<R: Host>(
 
 /// Puts the whole draft of a restore in the place of an image. The former waits in the trash until its time
 /// is over. A failure that cannot come right has changed nothing.
-pub async fn replace(pool: &Pool<rados::Local>, name: &str, draft: &str, draft_id: &str) -> Result<(), Fail> {
-    match backup::replace::replace(pool, name, draft, draft_id, &format!("{name}{DELETED}")).await {
+pub async fn replace(
+    pool: &Pool<rados::Local>,
+    name: &str,
+    staging: &str,
+    staging_id: &str,
+) -> Result<(), Fail> {
+    match backup::replace::replace(pool, name, staging, staging_id, &format!("{name}{DELETED}")).await {
         Ok(()) => Ok(()),
         Err(backup::replace::Error::Refused(why)) => Err(Fail::never(why)),
         Err(backup::replace::Error::Failed(e)) => Err(e).at(name),

@@ -1,6 +1,6 @@
 //! The image that a volume moves to: a copy, or an empty one for QEMU to fill. It has the volume's snapshots.
 
-use super::flight::Budget;
+use super::budget::Budget;
 use super::unpack::{PIECE, changed};
 use super::volumes::{NewImage, change, share, snap_name, take};
 use super::{At, Fail, Stop, backups, build, open_at, with};
@@ -50,7 +50,7 @@ async fn make_equal<R: Host>(from: &Image<R>, to: &Image<R>, stop: &Stop) -> Res
     let one = async |piece: u64| {
         stop.check()?;
         let (offset, len) = (piece * PIECE, PIECE.min(size - piece * PIECE));
-        let _reserved = Budget::between(from.pool(), to.pool()).room(2 * PIECE).await;
+        let _reserved = Budget::between(from.pool(), to.pool()).acquire(2 * PIECE).await;
         let bytes = from.read(offset, len).await?;
         if bytes == to.read(offset, len).await? { Ok(()) } else { backups::write(to, offset, &bytes).await }
     };

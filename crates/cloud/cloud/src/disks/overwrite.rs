@@ -6,7 +6,7 @@
 
 use super::volumes::change;
 use super::{At, CLONE_SNAP, DELETED, Fail, discard, draft_name, id, remove_snap};
-use backup::Draft;
+use backup::StagingImage;
 use backup::replace::{self, Former};
 use messages::OsdFlags;
 use rados::Local;
@@ -27,27 +27,27 @@ fn failure(error: replace::Error, name: &str) -> Result<(), Fail> {
     }
 }
 
-async fn swap(pool: &Pool<Local>, name: &str, draft_id: &str) -> Result<(), Fail> {
+async fn swap(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
     // A swap that has begun must end, also in a pool that the draft has filled.
     let pool = Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
-    let draft = draft_name(name);
+    let new_image = draft_name(name);
     let label = trash_label(name);
-    let swapped = replace::swap_names(&pool, name, &draft, draft_id, &label, Duration::ZERO);
+    let swapped = replace::swap_names(&pool, name, &new_image, staging_id, &label, Duration::ZERO);
     swapped.await.or_else(|e| failure(e, name))
 }
 
 /// Clears what an interrupted order has left, and changes nothing of what the disk's name opens: a swap that
 /// has begun is ended, and any other draft is discarded.
 pub async fn settle(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
-    let draft = draft_name(name);
-    if let Some(draft_id) = id(pool, &draft).await.at(name)? {
+    let new_image = draft_name(name);
+    if let Some(staging_id) = id(pool, &new_image).await.at(name)? {
         match directory::id_of(pool, name).await {
-            Ok(opened) if opened == draft_id => return swap(pool, name, &draft_id).await,
+            Ok(opened) if opened == staging_id => return swap(pool, name, &staging_id).await,
             Ok(_) | Err(Errno::ENOENT) => {}
             Err(e) => return Err(e).at(name),
         }
     }
-    discard(pool, &draft).await
+    discard(pool, &new_image).await
 }
 
 /// Has `make` make the draft, whose name it gets. Gives the draft's RBD id.
@@ -56,11 +56,11 @@ async fn make_draft(
     name: &str,
     make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
 ) -> Result<String, Fail> {
-    let draft = draft_name(name);
-    if let Err(fail) = make(&draft).await {
-        return discard(pool, &draft).await.and(Err(fail));
+    let new_image = draft_name(name);
+    if let Err(fail) = make(&new_image).await {
+        return discard(pool, &new_image).await.and(Err(fail));
     }
-    directory::id_of(pool, &draft).await.at(&draft)
+    directory::id_of(pool, &new_image).await.at(&new_image)
 }
 
 /// Makes an image anew. Nothing of the former one stays, if there is one. `make` gets the draft's name.
@@ -70,37 +70,39 @@ pub async fn rebuild(
     make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
     settle(pool, name).await?;
-    let draft_id = make_draft(pool, name, make).await?;
-    swap(pool, name, &draft_id).await
+    let staging_id = make_draft(pool, name, make).await?;
+    swap(pool, name, &staging_id).await
 }
 
 /// Makes a draft with the size, layout, features, metadata and snapshots of a volume.
-async fn imitate(pool: &Pool<Local>, draft: &str, former: &Former) -> Result<(), Fail> {
-    let made = async { Draft::like_former(pool, draft, 0, former).await?.close().await };
+async fn imitate(pool: &Pool<Local>, new_image: &str, former: &Former) -> Result<(), Fail> {
+    let made = async { StagingImage::like_former(pool, new_image, 0, former).await?.close().await };
     made.await.or_else(|e| match e.downcast_ref::<Errno>() {
-        Some(errno) => Err(*errno).at(draft),
+        Some(errno) => Err(*errno).at(new_image),
         None => Err(Fail::later(format!("{e:#}"))),
     })
 }
 
 /// Copies a whole draft into a volume that mirroring or an RBD group knows by its id. A snapshot keeps the
 /// old content until the copy has ended.
-async fn copy_in(pool: &Pool<Local>, name: &str, draft_id: &str) -> Result<(), Fail> {
-    let draft = draft_name(name);
-    replace::replace(pool, name, &draft, draft_id, &trash_label(name)).await.or_else(|e| failure(e, name))?;
+async fn copy_in(pool: &Pool<Local>, name: &str, staging_id: &str) -> Result<(), Fail> {
+    let new_image = draft_name(name);
+    replace::replace(pool, name, &new_image, staging_id, &trash_label(name))
+        .await
+        .or_else(|e| failure(e, name))?;
 
-    let undo = replace::undo_snapshot(draft_id);
+    let undo = replace::undo_snapshot(staging_id);
     change(pool, name, async |volume: &Image<Local>| remove_snap(volume, &undo).await).await?;
-    discard(pool, &draft).await
+    discard(pool, &new_image).await
 }
 
 /// Ends what an earlier attempt at [`refill`] has begun. Only an order that overwrites the volume may do so.
 pub async fn resume(pool: &Pool<Local>, name: &str) -> Result<(), Fail> {
-    if let Some(draft_id) = id(pool, &draft_name(name)).await.at(name)?
+    if let Some(staging_id) = id(pool, &draft_name(name)).await.at(name)?
         && let Some(former) = Former::find(pool, name).await.at(name)?
-        && former.is_being_overwritten_by(&draft_id)
+        && former.is_being_overwritten_by(&staging_id)
     {
-        return copy_in(pool, name, &draft_id).await;
+        return copy_in(pool, name, &staging_id).await;
     }
     settle(pool, name).await
 }
@@ -130,20 +132,20 @@ pub async fn refill(
 
     let former = find().await?;
     former.await_free(pool).await.or_else(|e| failure(e, name))?;
-    let make = async |draft: &str| {
-        imitate(pool, draft, &former).await?;
-        change(pool, draft, fill).await?;
+    let make = async |new_image: &str| {
+        imitate(pool, new_image, &former).await?;
+        change(pool, new_image, fill).await?;
 
         // What is in the way shows here, so that the draft is discarded.
-        let draft_id = directory::id_of(pool, draft).await.at(draft)?;
+        let staging_id = directory::id_of(pool, new_image).await.at(new_image)?;
         former.await_free(pool).await.or_else(|e| failure(e, name))?;
-        find().await?.check_snapshots(pool, &draft_id).await.or_else(|e| failure(e, name))
+        find().await?.check_snapshots(pool, &staging_id).await.or_else(|e| failure(e, name))
     };
-    let draft_id = make_draft(pool, name, make).await?;
+    let staging_id = make_draft(pool, name, make).await?;
 
     if former.is_overwritten {
-        return copy_in(pool, name, &draft_id).await;
+        return copy_in(pool, name, &staging_id).await;
     }
-    swap(pool, name, &draft_id).await?;
+    swap(pool, name, &staging_id).await?;
     change(pool, name, remove_clone_snaps).await
 }

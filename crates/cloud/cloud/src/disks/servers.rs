@@ -3,8 +3,8 @@
 use super::overwrite::rebuild;
 use super::volumes::NewImage;
 use super::{At, Fail, Stop, build, mkfs, open, remove, remove_snap, with};
-use cloud_core::When;
-use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
+use cloud_core::Timestamp;
+use cloud_core::compute::{BEFORE_RESIZE, DiskJob, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
 use rados::Local;
 use rados_core::{Host, Pool};
@@ -13,25 +13,25 @@ use runtime::System;
 use types::Errno;
 
 /// Does what a server waits for. New disks may be made of `images`.
-pub async fn carry_out([vms, images]: [Pool<Local>; 2], order: DiskOrder, stop: Stop) -> Result<(), Fail> {
-    match order {
-        DiskOrder::Make(disks) => {
+pub async fn execute([vms, images]: [Pool<Local>; 2], job: DiskJob, stop: Stop) -> Result<(), Fail> {
+    match job {
+        DiskJob::Make(disks) => {
             for disk in &disks {
                 make(&vms, &images, disk, &stop).await?;
             }
             Ok(())
         }
-        DiskOrder::Config { name, content, .. } => {
+        DiskJob::Config { name, content, .. } => {
             config(&vms, &name, &content.expect("an order for a config drive has its content")).await
         }
-        DiskOrder::Grow { name, bytes } => {
+        DiskJob::Grow { name, bytes } => {
             with(open(&vms, &name).await?, async |disk: &Image<Local>| grow(disk, bytes).await).await
         }
-        DiskOrder::GoBack { name, not_before } => {
+        DiskJob::GoBack { name, not_before } => {
             let go_back = async |disk: &Image<Local>| go_back(disk, &name, not_before).await;
             with(open(&vms, &name).await?, go_back).await
         }
-        DiskOrder::Forget { name } => match Image::open(&vms, &name, &Open::default()).await {
+        DiskJob::Forget { name } => match Image::open(&vms, &name, &Open::default()).await {
             // A rebuild that has failed may have left no disk.
             Err(Errno::ENOENT) => Ok(()),
             disk => {
@@ -39,10 +39,10 @@ pub async fn carry_out([vms, images]: [Pool<Local>; 2], order: DiskOrder, stop: 
                     .await
             }
         },
-        DiskOrder::Fence(_) | DiskOrder::AwaitClosed { .. } => {
+        DiskJob::Fence(_) | DiskJob::AwaitClosed { .. } => {
             unreachable!("its images are in several pools, so `orders` takes them one by one")
         }
-        DiskOrder::Remove(names) => {
+        DiskJob::Remove(names) => {
             for name in &names {
                 remove(&vms, name).await?;
             }
@@ -90,12 +90,12 @@ async fn grow<R: Host>(disk: &Image<R>, bytes: u64) -> Result<(), Fail> {
     disk.resize(bytes, false, |_, _| ()).await.at("the server's disk grows")
 }
 
-async fn go_back<R: Host>(disk: &Image<R>, name: &str, not_before: When) -> Result<(), Fail> {
+async fn go_back<R: Host>(disk: &Image<R>, name: &str, not_before: Timestamp) -> Result<(), Fail> {
     // Without a snapshot it was done before.
     let Ok(taken) = disk.header().user_snap(BEFORE_RESIZE).map(|snap| snap.info.timestamp) else {
         return Ok(());
     };
-    if When::from(taken) < not_before {
+    if Timestamp::from(taken) < not_before {
         tracing::warn!("{name} is not rolled back: its snapshot {BEFORE_RESIZE} is older than the resize");
     } else {
         disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await.at("the server's disk goes back")?;

@@ -1,7 +1,7 @@
 //! Disks that are written from another image: from a raw one, or from qcow2 and its like. Crate `diskimage`
 //! says where their bytes lie.
 
-use super::flight::{self, Budget, Writes};
+use super::budget::{self, Budget, Writes};
 use super::{At, Fail, Stop, check_snap_remains};
 use bytes::Bytes;
 use diskimage::{Extent, Format, Reader, Source, Step};
@@ -37,7 +37,7 @@ pub enum Zeros {
 impl Zeros {
     async fn write<R: Host>(self, disk: &Image<R>, offset: u64, bytes: Bytes) -> Result<(), Fail> {
         match self {
-            Zeros::Skip => flight::write(disk, offset, &bytes).await,
+            Zeros::Skip => budget::write(disk, offset, &bytes).await,
             Zeros::Write => disk.write(offset, bytes).await.at("writing an image"),
         }
     }
@@ -80,10 +80,10 @@ async fn walk_raw<R: Host>(
     };
     for offset in pieces.into_iter().map(|piece| piece * PIECE) {
         stop.check().at(WHAT)?;
-        let room = Budget::between(file.pool(), disk.pool()).room(PIECE).await;
+        let permit = Budget::between(file.pool(), disk.pool()).acquire(PIECE).await;
         let (file, disk) = (file.clone(), disk.clone());
         writes.begin(async move {
-            let _room = room;
+            let _permit = permit;
             zeros.write(&disk, offset, read(&file, offset, PIECE.min(file.size() - offset)).await?).await
         })?;
     }
@@ -115,10 +115,10 @@ async fn walk<R: Host>(
                     stop.check().at("unpacking an image")?;
                     let length = Extent::DATA_MAX.min(whole.length - done);
                     let extent = Extent { at: whole.at + done, length, source: whole.source.clone() };
-                    let room = Budget::between(file.pool(), disk.pool()).room(2 * length).await;
+                    let permit = Budget::between(file.pool(), disk.pool()).acquire(2 * length).await;
                     let (file, disk) = (file.clone(), disk.clone());
                     writes.begin(async move {
-                        let _room = room;
+                        let _permit = permit;
                         copy(&file, extent, &disk, zeros).await
                     })?;
                 }

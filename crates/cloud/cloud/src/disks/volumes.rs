@@ -200,14 +200,14 @@ pub async fn reimage(
     const WHAT: &str = "erasing the volume";
     const AT_ONCE: usize = 8;
     with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<Local>| {
-        refill(pool, name, async |draft: &Image<Local>| {
+        refill(pool, name, async |new_image: &Image<Local>| {
             let erase = async |piece: u64| {
                 stop.check()?;
-                draft.write_zeroes(piece * PIECE, PIECE.min(draft.size() - piece * PIECE)).await
+                new_image.write_zeroes(piece * PIECE, PIECE.min(new_image.size() - piece * PIECE)).await
             };
-            let pieces = changed(draft, None).await.at(WHAT)?;
+            let pieces = changed(new_image, None).await.at(WHAT)?;
             sync::each(AT_ONCE, pieces, &erase).await.at(WHAT)?;
-            fill(draft, file, packing, key, stop).await
+            fill(new_image, file, packing, key, stop).await
         })
         .await
     })

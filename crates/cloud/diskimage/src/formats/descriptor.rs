@@ -84,8 +84,8 @@ mod tests {
             "RW 1 VMFS \"x\"",
             "something else",
         ] {
-            let said = with("RDONLY 20480 SPARSE \"my disk.vmdk\"", line);
-            assert_eq!(said, Refusal::VmdkLine(line.into()));
+            let output = with("RDONLY 20480 SPARSE \"my disk.vmdk\"", line);
+            assert_eq!(output, Refusal::VmdkLine(line.into()));
         }
         assert!(matches!(with("#DDB", "RW 1 SPARSE \"second.vmdk\""), Refusal::Malformed(_)));
         assert!(matches!(with("createType=\"streamOptimized\"", ""), Refusal::Malformed(_)));

@@ -25,7 +25,7 @@ impl Run {
     }
     /// A compressed cluster. At least so many bytes of the file are its own.
     pub fn packed(packed: Packed, uses: u64) -> Run {
-        Run { length: packed.wanted as u64, source: Source::Packed(packed), uses }
+        Run { length: packed.extent_length as u64, source: Source::Packed(packed), uses }
     }
     /// A table of so many bytes was read for this run.
     pub fn with_table(self, bytes: u64) -> Run {

@@ -104,26 +104,31 @@ impl Qcow2 {
         aligned.then_some(offset).ok_or(Refusal::Malformed("an offset that is not a cluster's"))
     }
 
-    fn packed(&self, entry: u64, wanted: u64) -> Run {
+    fn packed(&self, entry: u64, extent_length: u64) -> Run {
         let offset_bits = 62 - (self.cluster_bits - 8);
         let offset = entry & ((1 << offset_bits) - 1);
         let sectors = (entry & (PACKED - 1)) >> offset_bits;
         // Counted from the sector in which they begin. They end somewhere in the last one.
         let length = (sectors + 1) * 512 - offset % 512;
         let cluster = 1 << self.cluster_bits;
-        let packed =
-            Packed { offset, length: length as usize, codec: self.codec, cluster, wanted: wanted as usize };
+        let packed = Packed {
+            offset,
+            length: length as usize,
+            codec: self.codec,
+            cluster,
+            extent_length: extent_length as usize,
+        };
         Run::packed(packed, length.saturating_sub(511))
     }
 
     /// A run of a cluster with subclusters. Each of them has a bit for "here" and one for "zeroes".
     fn parts(&self, offset: u64, bits: u64, within: u64) -> Result<Run, Refusal> {
-        let (zeroes, here) = ((bits >> 32) as u32, bits as u32);
-        if zeroes & here != 0 || offset == 0 && here != 0 {
+        let (zeroes, allocated) = ((bits >> 32) as u32, bits as u32);
+        if zeroes & allocated != 0 || offset == 0 && allocated != 0 {
             return Err(Refusal::Malformed("the bits of subclusters"));
         }
         let part = self.cluster() / PARTS;
-        let rest = here >> (within / part);
+        let rest = allocated >> (within / part);
         let left = PARTS - within / part;
         let length = |parts: u32| u64::from(parts).min(left) * part - within % part;
         Ok(match rest.trailing_ones() {
@@ -144,14 +149,14 @@ impl Layout for Qcow2 {
         if table == 0 {
             return Ok(Run::zeroes(self.span() - in_span));
         }
-        let place = self.aligned(table)? + in_span / self.cluster() * self.entry_length();
-        let entry = u64::from_be_bytes(file.field(place)?);
+        let position = self.aligned(table)? + in_span / self.cluster() * self.entry_length();
+        let entry = u64::from_be_bytes(file.field(position)?);
         let (offset, within) = (entry & OFFSET, at % self.cluster());
         let rest = self.cluster() - within;
         let run = if entry & PACKED != 0 {
             self.packed(entry, rest.min(self.size - at))
         } else if self.subclusters {
-            let bits = u64::from_be_bytes(file.field(place + 8)?);
+            let bits = u64::from_be_bytes(file.field(position + 8)?);
             self.parts(self.aligned(offset)?, bits, within)?
         } else if entry & ZEROES != 0 {
             if self.version < 3 {

@@ -69,9 +69,10 @@ fn regions(file: &mut Pieces) -> Result<[(u64, u64); 2], Stop> {
     }
     let mut found = [None; 2];
     for entry in list[16..].chunks_exact(32).take(count) {
-        let place = (u64::from_le_bytes(field(entry, 16)), u64::from(u32::from_le_bytes(field(entry, 24))));
+        let position =
+            (u64::from_le_bytes(field(entry, 16)), u64::from(u32::from_le_bytes(field(entry, 24))));
         match [TABLE_REGION, DISK_REGION].iter().position(|id| entry.starts_with(id)) {
-            Some(which) if found[which].replace(place).is_none() => {}
+            Some(which) if found[which].replace(position).is_none() => {}
             None if entry[28] & 1 == 0 => {}
             _ => return Err(Refusal::Malformed("an unknown region of the VHDX").into()),
         }
@@ -89,20 +90,20 @@ fn values(region: u64, file: &mut Pieces) -> Result<[u64; 3], Stop> {
     if !head.starts_with(b"metadata") || count > ENTRIES_MAX {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     }
-    let mut places = [None; 3];
+    let mut positions = [None; 3];
     for entry in file.get(region + 32, count * 32)?.chunks_exact(32) {
-        let place = u64::from(u32::from_le_bytes(field(entry, 16)));
+        let position = u64::from(u32::from_le_bytes(field(entry, 16)));
         if entry.starts_with(&PARENT) {
             return Err(Refusal::BackingFile.into());
         }
         let known = entry.starts_with(&PHYSICAL_SIZE) || entry.starts_with(&DISK_ID);
         match [BLOCK_SIZE, DISK_SIZE, SECTOR_SIZE].iter().position(|id| entry.starts_with(id)) {
-            Some(which) if places[which].replace(place).is_none() => {}
+            Some(which) if positions[which].replace(position).is_none() => {}
             None if known || entry[24] & 4 == 0 => {}
             _ => return Err(Refusal::Malformed("an unknown value in the VHDX").into()),
         }
     }
-    let [Some(a), Some(b), Some(c)] = places else {
+    let [Some(a), Some(b), Some(c)] = positions else {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     };
     // They lie side by side. To read them at once is what makes an upload checkable as it passes by.
@@ -111,7 +112,7 @@ fn values(region: u64, file: &mut Pieces) -> Result<[u64; 3], Stop> {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     }
     let values = file.get(region + first, (last - first) as usize)?;
-    let value = |place: u64| u64::from_le_bytes(field(values, (place - first) as usize));
+    let value = |position: u64| u64::from_le_bytes(field(values, (position - first) as usize));
     Ok([value(a), value(b), value(c) & 0xffff_ffff])
 }
 

@@ -91,9 +91,9 @@ impl Vmdk {
     fn packed(&self, codec: Codec, at: u64, offset: u64, next: u64) -> Run {
         let most = 2 * self.grain;
         let length = if next > offset { most.min(next - offset) } else { most } as usize;
-        let wanted = self.grain.min(self.size - at) as usize;
+        let extent_length = self.grain.min(self.size - at) as usize;
         // At least one sector of the file is this grain's.
-        Run::packed(Packed { offset, length, codec, cluster: self.grain as usize, wanted }, 512)
+        Run::packed(Packed { offset, length, codec, cluster: self.grain as usize, extent_length }, 512)
     }
 }
 
@@ -124,8 +124,8 @@ impl Layout for Vmdk {
         }
         let (index, within) = (in_span / self.grain, at % self.grain);
         let mut entry = |index| {
-            let place = u64::from(table) * 512 + index * 4;
-            Ok::<u64, Stop>(u32::from_le_bytes(file.field(place)?).into())
+            let position = u64::from(table) * 512 + index * 4;
+            Ok::<u64, Stop>(u32::from_le_bytes(file.field(position)?).into())
         };
         let run = match (entry(index)?, self.codec) {
             (0, _) => Run::zeroes(self.grain - within),

@@ -191,8 +191,11 @@ fn cve_2014_0144_sizes_of_blocks_that_are_zero_or_odd() {
     let malformed = |what| [Refusal::Malformed(what)];
     for block in [0u32, 3, 256, 1 << 31] {
         let file = changed("vhd-dynamic", &[(512 + 32, &block.to_be_bytes())]);
-        let said = disk(Format::Vhd, &file).unwrap_err().0;
-        assert!(said == malformed("the table of the VHD") || said == [Refusal::CutOff], "{block}: {said:?}");
+        let output = disk(Format::Vhd, &file).unwrap_err().0;
+        assert!(
+            output == malformed("the table of the VHD") || output == [Refusal::CutOff],
+            "{block}: {output:?}"
+        );
     }
     let sizes = "the sizes of sectors and blocks";
     refused(Format::Vdi, &changed("vdi", &[(0x178, &[0; 4])]), &malformed(sizes));
@@ -208,10 +211,10 @@ fn cve_2014_0148_a_vhdx_with_blocks_of_no_bytes() {
     let id = [0x37, 0x67, 0xa1, 0xca, 0x36, 0xfa, 0x43, 0x4d];
     let entry = file.windows(8).position(|w| w == id).unwrap();
     let region = file.windows(8).position(|w| w == b"metadata").unwrap();
-    let place = region + u32::from_le_bytes(file[entry + 16..entry + 20].try_into().unwrap()) as usize;
+    let position = region + u32::from_le_bytes(file[entry + 16..entry + 20].try_into().unwrap()) as usize;
     let sizes = [Refusal::Malformed("the sizes of sectors and blocks")];
-    refused(Format::Vhdx, &changed("vhdx", &[(place, &[0; 4])]), &sizes);
-    refused(Format::Vhdx, &changed("vhdx", &[(place + 4, &[2])]), &[Refusal::BackingFile]);
+    refused(Format::Vhdx, &changed("vhdx", &[(position, &[0; 4])]), &sizes);
+    refused(Format::Vhdx, &changed("vhdx", &[(position + 4, &[2])]), &[Refusal::BackingFile]);
     // A header with a wrong checksum does not count, but there must be one.
     let damaged = changed("vhdx", &[(65536 + 100, &[1]), (131072 + 100, &[1])]);
     refused(Format::Vhdx, &damaged, &[Refusal::Malformed("both headers of the VHDX")]);

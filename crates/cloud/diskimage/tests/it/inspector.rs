@@ -55,9 +55,9 @@ fn a_wrong_name_is_refused_after_the_first_bytes() {
         for declared in [Format::Raw, Format::Iso, Format::Qcow2, Format::Vmdk, Format::Vhd] {
             if declared != found {
                 let mut inspector = Inspector::new(Some(declared));
-                let said = inspector.feed(&file[..file.len().min(68 << 10)]);
-                let said = said.and_then(|()| inspector.finish().map(drop));
-                assert_eq!(said, Err(Refusal::Mismatch { declared, found }.into()));
+                let output = inspector.feed(&file[..file.len().min(68 << 10)]);
+                let output = output.and_then(|()| inspector.finish().map(drop));
+                assert_eq!(output, Err(Refusal::Mismatch { declared, found }.into()));
             }
         }
     }

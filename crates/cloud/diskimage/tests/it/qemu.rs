@@ -2,8 +2,8 @@
 //! tools are a failure.
 
 use crate::common::{disk, upload};
-use dice::Dice;
 use diskimage::{Format, Part, Refusal, Writer};
+use rng::Rng;
 use std::path::Path;
 use std::process::Command;
 
@@ -44,8 +44,8 @@ pub fn io<S: AsRef<str>>(path: &Path, format: Format, commands: &[S]) {
         .arg(path)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&out.stdout);
-    assert!(said.contains("wrote "), "qemu-io: {said}{}", String::from_utf8_lossy(&out.stderr));
+    let output = String::from_utf8_lossy(&out.stdout);
+    assert!(output.contains("wrote "), "qemu-io: {output}{}", String::from_utf8_lossy(&out.stderr));
 }
 
 /// The disk as QEMU converts it.
@@ -98,15 +98,15 @@ fn random_writes_give_the_disk_that_qemu_sees() {
     }
     let dir = tempfile::tempdir().unwrap();
     for (seed, (format, options, packs)) in KINDS.iter().enumerate() {
-        let mut dice = Dice::new(seed as u64);
+        let mut rng = Rng::new(seed as u64);
         let path = dir.path().join(format!("{seed}"));
-        let size = 3_000 + dice.below(5_000);
+        let size = 3_000 + rng.below(5_000);
         create(&path, *format, &format!("{options} {size}k"));
         let mut commands: Vec<String> = Vec::new();
         for _ in 0..40 {
-            let (at, length) = (dice.below(size * 2 - 300) * 512, (1 + dice.below(299)) * 512);
-            let pattern = 1 + dice.below(255);
-            commands.push(match dice.below(10) {
+            let (at, length) = (rng.below(size * 2 - 300) * 512, (1 + rng.below(299)) * 512);
+            let pattern = 1 + rng.below(255);
+            commands.push(match rng.below(10) {
                 0 => format!("write -z {at} {length}"),
                 1 => format!("write -z -u {at} {length}"),
                 2 => format!("discard {at} {length}"),
@@ -125,13 +125,13 @@ fn random_writes_give_the_disk_that_qemu_sees() {
 }
 
 /// A disk with noise, text and holes.
-fn contents(dice: &mut Dice) -> Vec<u8> {
+fn contents(rng: &mut Rng) -> Vec<u8> {
     let mut disk = vec![0; 5 << 20];
     for _ in 0..40 {
-        let length = 1 + dice.index(200_000);
-        let at = dice.index(disk.len() - length);
-        match dice.below(3) {
-            0 => dice.fill(&mut disk[at..at + length]),
+        let length = 1 + rng.index(200_000);
+        let at = rng.index(disk.len() - length);
+        match rng.below(3) {
+            0 => rng.fill(&mut disk[at..at + length]),
             1 => disk[at..at + length].fill(0),
             _ => (0..length).for_each(|i| disk[at + i] = b"loligo vulgaris "[i % 16] ^ (i >> 12) as u8),
         }
@@ -146,7 +146,7 @@ fn converted_disks_come_back_whole() {
     }
     let dir = tempfile::tempdir().unwrap();
     let (raw, path) = (dir.path().join("raw"), dir.path().join("image"));
-    let disk = contents(&mut Dice::new(5));
+    let disk = contents(&mut Rng::new(5));
     std::fs::write(&raw, &disk).unwrap();
     for (format, options) in [
         (Format::Qcow2, &["-c"][..]),
@@ -194,13 +194,13 @@ fn qemu_reads_what_our_writer_writes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("image");
     for seed in 0..5 {
-        let mut dice = Dice::new(seed);
-        let mut disk = vec![0; (1 + dice.index(20_000)) * 512];
+        let mut rng = Rng::new(seed);
+        let mut disk = vec![0; (1 + rng.index(20_000)) * 512];
         let mut ranges = Vec::new();
-        for _ in 0..dice.index(12) {
-            let length = 1 + dice.index(disk.len().min(300_000));
-            let at = dice.index(disk.len() - length + 1);
-            dice.fill(&mut disk[at..at + length]);
+        for _ in 0..rng.index(12) {
+            let length = 1 + rng.index(disk.len().min(300_000));
+            let at = rng.index(disk.len() - length + 1);
+            rng.fill(&mut disk[at..at + length]);
             ranges.push(at as u64..(at + length) as u64);
         }
         let writer = Writer::new(disk.len() as u64, ranges);
@@ -213,8 +213,8 @@ fn qemu_reads_what_our_writer_writes() {
             .collect();
         assert_eq!(file.len() as u64, length);
         std::fs::write(&path, &file).unwrap();
-        let said = img(&["check", "-f", "qcow2"], &path);
-        assert!(said.starts_with("No errors were found"), "{said}");
+        let output = img(&["check", "-f", "qcow2"], &path);
+        assert!(output.starts_with("No errors were found"), "{output}");
         assert!(convert(&path, Format::Qcow2) == disk, "seed {seed}: QEMU reads another disk");
         assert!(
             crate::common::disk(Format::Qcow2, &file).unwrap() == disk,

@@ -13,7 +13,7 @@ use replica::{Event, SessionId, message};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A client that hears nothing for so long asks another member.
-const PATIENCE: u64 = 2 * SEC;
+const TIMEOUT: u64 = 2 * SEC;
 const COUNTERS: [&str; 2] = ["x", "y"];
 
 struct Request {
@@ -29,7 +29,7 @@ pub struct Client {
     tid: u64,
     request: Option<Request>,
     session: Option<SessionId>,
-    asked_at: u64,
+    sent_at: u64,
 }
 
 /// The knowledge of all clients together.
@@ -37,7 +37,7 @@ pub struct Client {
 pub struct Judge {
     /// Additions that were asked for.
     added: BTreeMap<&'static str, u64>,
-    told: BTreeMap<&'static str, u64>,
+    reported: BTreeMap<&'static str, u64>,
     sums: BTreeSet<(&'static str, u64)>,
     pub answers: u64,
     /// Additions that were asked for more than once.
@@ -46,7 +46,7 @@ pub struct Judge {
 
 impl Client {
     pub fn new(number: u64) -> Client {
-        Client { caller: Caller(number), tid: 0, request: None, session: None, asked_at: 0 }
+        Client { caller: Caller(number), tid: 0, request: None, session: None, sent_at: 0 }
     }
     pub fn is_idle(&self) -> bool {
         self.request.is_none()
@@ -67,17 +67,17 @@ impl World {
             if adds {
                 *self.judge.added.entry(counter).or_default() += 1;
             }
-            let floor = self.judge.told.get(counter).copied().unwrap_or(0);
+            let floor = self.judge.reported.get(counter).copied().unwrap_or(0);
             let c = &mut self.clients[client];
             c.tid += 1;
             c.request = Some(Request { counter, adds, floor });
-            return self.ask(client);
+            return self.send_request(client);
         }
         if self.clients[client].session.is_none() {
             self.judge.repeated += 1;
-            return self.ask(client);
+            return self.send_request(client);
         }
-        if self.clients[client].asked_at + PATIENCE < self.t {
+        if self.clients[client].sent_at + TIMEOUT < self.t {
             self.leave(client);
         }
     }
@@ -91,7 +91,7 @@ impl World {
     }
 
     /// Sends the request, on a new session with any member when there is none.
-    fn ask(&mut self, client: usize) {
+    fn send_request(&mut self, client: usize) {
         let session = match self.clients[client].session {
             Some(s) => s,
             None => {
@@ -108,7 +108,7 @@ impl World {
             }
         };
         let Some((_, slot)) = self.sessions.get(&session).copied() else { return };
-        self.clients[client].asked_at = self.t;
+        self.clients[client].sent_at = self.t;
         let c = &self.clients[client];
         let Some(r) = &c.request else { return };
         let counter = r.counter.to_owned();
@@ -141,14 +141,14 @@ impl World {
     fn judge(&mut self, r: &Request, sum: u64) {
         let (name, j) = (r.counter, &mut self.judge);
         j.answers += 1;
-        let told = j.told.entry(name).or_default();
-        *told = (*told).max(sum);
-        let asked = j.added.get(name).copied().unwrap_or(0);
+        let reported = j.reported.entry(name).or_default();
+        *reported = (*reported).max(sum);
+        let requested = j.added.get(name).copied().unwrap_or(0);
         if sum < r.floor + u64::from(r.adds) {
             return self.fail(format!("{name} is {sum}, but {} was told before it was asked", r.floor));
         }
-        if sum > asked {
-            return self.fail(format!("{name} is {sum} after {asked} additions: one was made twice"));
+        if sum > requested {
+            return self.fail(format!("{name} is {sum} after {requested} additions: one was made twice"));
         }
         if r.adds && !j.sums.insert((name, sum)) {
             self.fail(format!("two additions to {name} came to {sum}"));

@@ -9,12 +9,13 @@ use crate::client::{Client, Judge};
 use crate::derived::{self, Deriving};
 use crate::transfers::Harm;
 use counters::{Caller, Counters, Nothing};
-use dice::Dice;
 use messages::Message;
 use quorum::{Config, Moment, NodeId};
 use replica::{
-    Event, Input, Member, MemberConfig, MemoryStore, MemoryView, Now, Output, SessionId, Want, Write, message,
+    Event, Input, Member, MemberConfig, MemoryStore, MemoryView, Now, Output, PartRequest, SessionId, Write,
+    message,
 };
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{AddrVec, EntityAddr, Fsid, Utime};
 
@@ -23,7 +24,7 @@ pub const SEC: u64 = 1_000_000;
 /// How long a member may take to notice that a session is dead.
 const SILENCE: u64 = 3 * SEC;
 /// Between a client and its member.
-const CLIENT_WAY: u64 = 200;
+const CLIENT_LATENCY: u64 = 200;
 
 type In = Input<Caller, Nothing>;
 
@@ -31,7 +32,7 @@ type In = Input<Caller, Nothing>;
 pub struct Node {
     pub member: Option<Member<Deriving>>,
     /// Counts starts; what happens to a former process happens to nobody.
-    pub life: u64,
+    pub incarnation: u64,
     pub disk: MemoryStore,
     writes: VecDeque<Write>,
     /// Writes of the queue that are being synced.
@@ -63,7 +64,7 @@ impl Node {
 struct Link {
     from: usize,
     to: usize,
-    lives: (u64, u64),
+    incarnations: (u64, u64),
     /// The time of the last arrival: messages keep their order.
     last: u64,
 }
@@ -84,7 +85,7 @@ pub enum Ev {
 }
 
 pub struct World {
-    pub rng: Dice,
+    pub rng: Rng,
     pub t: u64,
     seq: u64,
     events: BTreeMap<(u64, u64), Ev>,
@@ -121,7 +122,7 @@ pub fn name_of(slot: usize) -> String {
 impl World {
     pub fn new(seed: u64, members: usize, clients: usize) -> World {
         let mut w = World {
-            rng: Dice::new(seed),
+            rng: Rng::new(seed),
             t: SEC,
             seq: 0,
             events: BTreeMap::new(),
@@ -143,10 +144,10 @@ impl World {
             failure: None,
         };
         for slot in 0..members {
-            let id = NodeId(w.rng.roll() | 1);
+            let id = NodeId(w.rng.next_u64() | 1);
             w.nodes.push(Node {
                 member: None,
-                life: 0,
+                incarnation: 0,
                 disk: MemoryStore::new(id, BTreeMap::new(), slot == 0),
                 writes: VecDeque::new(),
                 syncing: 0,
@@ -209,19 +210,19 @@ impl World {
             return self.push(until - self.t, ev);
         }
         match ev {
-            Ev::Input(slot, life, input) => self.input(slot, life, input),
-            Ev::Timer(slot, life) => {
-                if self.nodes[slot].life == life {
+            Ev::Input(slot, incarnation, input) => self.input(slot, incarnation, input),
+            Ev::Timer(slot, incarnation) => {
+                if self.nodes[slot].incarnation == incarnation {
                     self.nodes[slot].timer_at = u64::MAX;
-                    self.input(slot, life, Input::Tick);
+                    self.input(slot, incarnation, Input::Tick);
                 }
             }
-            Ev::Synced(slot, life) => self.synced(slot, life),
+            Ev::Synced(slot, incarnation) => self.synced(slot, incarnation),
             Ev::Start(slot) => self.start(slot),
-            Ev::Dial(slot, life, to) => self.dial(slot, life, to),
+            Ev::Dial(slot, incarnation, to) => self.dial(slot, incarnation, to),
             Ev::Arrives(link, msg) => {
-                if let Some(Link { to, lives, .. }) = self.links.get(&link) {
-                    self.input(*to, lives.1, Input::Heard(link, msg));
+                if let Some(Link { to, incarnations, .. }) = self.links.get(&link) {
+                    self.input(*to, incarnations.1, Input::Heard(link, msg));
                 }
             }
             Ev::Answer(client, session, msg) => self.answered(client, session, msg),
@@ -239,11 +240,11 @@ impl World {
         if self.is_up(slot) {
             return;
         }
-        let (nonce, t, ppm) = (self.rng.roll(), self.t, self.rng.below(20_000));
+        let (nonce, t, ppm) = (self.rng.next_u64(), self.t, self.rng.below(20_000));
         let forgets = self.forgets_answers;
         let names: BTreeSet<String> = (0..self.nodes.len()).map(name_of).collect();
         let n = &mut self.nodes[slot];
-        n.life += 1;
+        n.incarnation += 1;
         (n.clock_start, n.clock_ppm, n.timer_at) = (t, ppm, u64::MAX);
         n.view = None;
         if forgets {
@@ -261,7 +262,7 @@ impl World {
         let loaded = n.disk.open();
         let machine = Deriving(Counters::load(n.disk.keys.clone(), names.clone()));
         let now = Now { wall: Utime::from_secs((t / SEC) as u32), steady: n.steady(t) };
-        let life = n.life;
+        let incarnation = n.incarnation;
         match Member::new(cfg, machine, &loaded, now) {
             Ok(mut m) => {
                 m.expect(names);
@@ -270,9 +271,9 @@ impl World {
             Err(e) => return self.fail(format!("{} does not start: {e}", name_of(slot))),
         }
         self.note(|| format!("{} starts", name_of(slot)));
-        self.input(slot, life, Input::Start);
+        self.input(slot, incarnation, Input::Start);
         for to in (0..self.nodes.len()).filter(|to| *to != slot) {
-            self.push(MS, Ev::Dial(slot, life, to));
+            self.push(MS, Ev::Dial(slot, incarnation, to));
         }
     }
 
@@ -287,7 +288,7 @@ impl World {
         for w in n.writes.drain(..).take(keep).collect::<Vec<_>>() {
             n.write(&w);
         }
-        (n.syncing, n.life, n.paused_until) = (0, n.life + 1, 0);
+        (n.syncing, n.incarnation, n.paused_until) = (0, n.incarnation + 1, 0);
         let dead = self.links.iter().filter(|(_, l)| l.from == slot || l.to == slot).map(|(id, _)| *id);
         for link in dead.collect::<Vec<_>>() {
             self.break_link(link, 20 * MS);
@@ -303,9 +304,9 @@ impl World {
     pub fn break_link(&mut self, id: u64, latest: u64) {
         let Some(l) = self.links.remove(&id) else { return };
         let (one, other) = (self.rng.range(1, latest), self.rng.range(1, latest));
-        self.push(one, Ev::Input(l.from, l.lives.0, Input::Lost(name_of(l.to))));
-        self.push(one + 200 * MS, Ev::Dial(l.from, l.lives.0, l.to));
-        self.push(other, Ev::Input(l.to, l.lives.1, Input::Left(id)));
+        self.push(one, Ev::Input(l.from, l.incarnations.0, Input::Lost(name_of(l.to))));
+        self.push(one + 200 * MS, Ev::Dial(l.from, l.incarnations.0, l.to));
+        self.push(other, Ev::Input(l.to, l.incarnations.1, Input::Left(id)));
     }
 
     /// Nothing passes from `a` to `b` any more, so no session between them lives on.
@@ -317,22 +318,22 @@ impl World {
         }
     }
 
-    fn dial(&mut self, from: usize, life: u64, to: usize) {
-        if self.nodes[from].life != life {
+    fn dial(&mut self, from: usize, incarnation: u64, to: usize) {
+        if self.nodes[from].incarnation != incarnation {
             return;
         }
         let passes = !self.cut.contains(&(from, to)) && !self.cut.contains(&(to, from));
         if !passes || !self.is_up(to) || self.nodes[to].paused_until > self.t {
-            return self.push(200 * MS, Ev::Dial(from, life, to));
+            return self.push(200 * MS, Ev::Dial(from, incarnation, to));
         }
         let id = self.number();
-        let lives = (life, self.nodes[to].life);
-        self.links.insert(id, Link { from, to, lives, last: 0 });
+        let incarnations = (incarnation, self.nodes[to].incarnation);
+        self.links.insert(id, Link { from, to, incarnations, last: 0 });
         let hello = self.nodes[from].member.as_ref().map(Member::hello);
         if let Some(hello) = hello {
             self.send(id, message(&hello));
         }
-        self.input(from, life, Input::Reached(name_of(to)));
+        self.input(from, incarnation, Input::Reached(name_of(to)));
     }
 
     fn send(&mut self, link: u64, msg: Message) {
@@ -350,8 +351,8 @@ impl World {
         }
     }
 
-    fn synced(&mut self, slot: usize, life: u64) {
-        if self.nodes[slot].life != life {
+    fn synced(&mut self, slot: usize, incarnation: u64) {
+        if self.nodes[slot].incarnation != incarnation {
             return;
         }
         let n = &mut self.nodes[slot];
@@ -361,7 +362,7 @@ impl World {
         self.restored += reports.iter().filter(|r| matches!(r, Input::Restored(_))).count() as u64;
         self.pieces += reports.iter().filter(|r| matches!(r, Input::Staged(..))).count() as u64;
         self.start_sync(slot);
-        reports.into_iter().for_each(|input| self.input(slot, life, input));
+        reports.into_iter().for_each(|input| self.input(slot, incarnation, input));
         let pieces = self.pieces;
         if let Some((_, harm)) = self.cut_behind.take_if(|(behind, _)| *behind <= pieces) {
             harm(self, slot);
@@ -374,10 +375,10 @@ impl World {
         let n = &mut self.nodes[slot];
         let (view, report) = n.disk.view(transfer);
         n.view = Some(view);
-        let life = n.life;
-        self.push(after, Ev::Input(slot, life, report));
+        let incarnation = n.incarnation;
+        self.push(after, Ev::Input(slot, incarnation, report));
     }
-    fn send_part(&mut self, slot: usize, to: &str, want: Want) {
+    fn send_part(&mut self, slot: usize, to: &str, want: PartRequest) {
         if let Some(part) = self.nodes[slot].view.as_ref().and_then(|view| view.part(want, self.part_bytes)) {
             self.send_to(slot, to, message(&part));
         }
@@ -388,16 +389,16 @@ impl World {
         if n.syncing > 0 || n.writes.is_empty() {
             return;
         }
-        let (life, count) = (n.life, n.writes.len());
+        let (incarnation, count) = (n.incarnation, n.writes.len());
         let took = if n.slow_disk { self.rng.range(100 * MS, SEC) } else { self.rng.range(200, 8 * MS) };
         self.nodes[slot].syncing = count;
-        self.push(took, Ev::Synced(slot, life));
+        self.push(took, Ev::Synced(slot, incarnation));
     }
 
-    pub fn input(&mut self, slot: usize, life: u64, input: In) {
+    pub fn input(&mut self, slot: usize, incarnation: u64, input: In) {
         let t = self.t;
         let n = &mut self.nodes[slot];
-        if n.life != life {
+        if n.incarnation != incarnation {
             return;
         }
         let now = Now { wall: Utime::from_secs((t / SEC) as u32), steady: n.steady(t) };
@@ -410,9 +411,9 @@ impl World {
         self.start_sync(slot);
         let n = &mut self.nodes[slot];
         let at = (n.clock_start + at * 1_000_000 / (1_000_000 + n.clock_ppm) + 1).max(t + 1);
-        if at < n.timer_at && n.life == life {
+        if at < n.timer_at && n.incarnation == incarnation {
             n.timer_at = at;
-            self.push(at - t, Ev::Timer(slot, life));
+            self.push(at - t, Ev::Timer(slot, incarnation));
         }
     }
 
@@ -447,21 +448,21 @@ impl World {
 
     fn tell_client(&mut self, session: SessionId, msg: Option<Message>) {
         if let Some((client, _)) = self.sessions.get(&session).copied() {
-            self.push(CLIENT_WAY, Ev::Answer(client, session, msg));
+            self.push(CLIENT_LATENCY, Ev::Answer(client, session, msg));
         }
     }
 
     /// Gives a member something of a client's.
     pub fn client_does(&mut self, slot: usize, event: Event<Caller, Nothing>) {
-        let life = self.nodes[slot].life;
-        self.push(CLIENT_WAY, Ev::Input(slot, life, Input::Machine(event)));
+        let incarnation = self.nodes[slot].incarnation;
+        self.push(CLIENT_LATENCY, Ev::Input(slot, incarnation, Input::Machine(event)));
     }
 
     /// The store is gone; the member comes back as somebody new.
     pub fn wipe(&mut self, slot: usize) {
         self.crash(slot);
         self.note(|| format!("{} lost its store", name_of(slot)));
-        let id = NodeId(self.rng.roll() | 1);
+        let id = NodeId(self.rng.next_u64() | 1);
         self.nodes[slot].disk = MemoryStore::new(id, BTreeMap::new(), false);
         self.wiped = Some(slot);
     }

@@ -7,10 +7,11 @@
 
 use crate::check::{Checks, State};
 use bytes::Bytes;
-use dice::Dice;
 use quorum::{
-    Config, Effect, Event, Fault, Loaded, Moment, NodeId, Persist, Planted, Quorum, joiner_meta, seed_meta,
+    Config, Effect, Event, Fault, Loaded, Moment, NodeId, Persist, Planted, Quorum, bootstrap_meta,
+    joiner_meta,
 };
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use testkit::Agenda;
 use types::MonState;
@@ -65,7 +66,7 @@ pub struct Node {
     pub id: NodeId,
     pub q: Option<Quorum>,
     pub state: State,
-    life: u64,
+    incarnation: u64,
     disk: Disk,
     queue: VecDeque<Write>,
     /// Writes of the queue that are being synced.
@@ -99,10 +100,10 @@ impl Node {
 
 enum Ev {
     Deliver { from: NodeId, to: NodeId, data: Bytes },
-    Timer { slot: usize, life: u64 },
-    Synced { slot: usize, life: u64 },
-    SnapshotMade { slot: usize, life: u64 },
-    Fetched { slot: usize, life: u64, from: NodeId, offer: Bytes },
+    Timer { slot: usize, incarnation: u64 },
+    Synced { slot: usize, incarnation: u64 },
+    SnapshotMade { slot: usize, incarnation: u64 },
+    Fetched { slot: usize, incarnation: u64, from: NodeId, offer: Bytes },
     Start { slot: usize },
     Client,
     Fault,
@@ -119,7 +120,7 @@ pub struct Net {
 }
 
 pub struct World {
-    pub rng: Dice,
+    pub rng: Rng,
     pub t: u64,
     agenda: Agenda<Ev>,
     pub nodes: Vec<Node>,
@@ -145,7 +146,7 @@ pub struct World {
 impl World {
     pub fn new(seed: u64, members: usize, planted: Planted, verbose: bool) -> World {
         let mut w = World {
-            rng: Dice::new(seed),
+            rng: Rng::new(seed),
             t: SEC,
             agenda: Agenda::default(),
             nodes: Vec::new(),
@@ -163,9 +164,9 @@ impl World {
             verbose,
         };
         let ids: Vec<(NodeId, String)> =
-            (0..members).map(|i| (NodeId(w.rng.roll() | 1), name_of(i))).collect();
+            (0..members).map(|i| (NodeId(w.rng.next_u64() | 1), name_of(i))).collect();
         for (id, _) in &ids {
-            let meta = seed_meta(*id, &ids);
+            let meta = bootstrap_meta(*id, &ids);
             w.add_node(*id, meta, State { applied: 1, ..State::default() });
         }
         w.push(10 * MS, Ev::Client);
@@ -182,7 +183,7 @@ impl World {
             id,
             q: None,
             state,
-            life: 0,
+            incarnation: 0,
             disk: Disk { meta, state, ..Disk::default() },
             queue: VecDeque::new(),
             syncing: 0,
@@ -201,7 +202,7 @@ impl World {
 
     /// A new monitor that must be let in.
     pub fn add_joiner(&mut self) {
-        let id = NodeId(self.rng.roll() | 1);
+        let id = NodeId(self.rng.next_u64() | 1);
         self.add_node(id, joiner_meta(id), State::default());
     }
 
@@ -251,8 +252,9 @@ impl World {
             let after = self.nodes[s].paused_until - self.t;
             return self.push(after, ev);
         }
-        let alive =
-            |w: &World, slot: usize, life: u64| w.nodes[slot].life == life && w.nodes[slot].q.is_some();
+        let alive = |w: &World, slot: usize, incarnation: u64| {
+            w.nodes[slot].incarnation == incarnation && w.nodes[slot].q.is_some()
+        };
         match ev {
             Ev::Deliver { from, to, data } => {
                 if let Some(s) = slot
@@ -262,27 +264,27 @@ impl World {
                     self.handle(s, Event::Message { from, data });
                 }
             }
-            Ev::Timer { slot, life } => {
-                if alive(self, slot, life) {
+            Ev::Timer { slot, incarnation } => {
+                if alive(self, slot, incarnation) {
                     self.nodes[slot].timer_at = u64::MAX;
                     self.handle(slot, Event::Tick);
                 }
             }
-            Ev::Synced { slot, life } => {
-                if alive(self, slot, life) {
+            Ev::Synced { slot, incarnation } => {
+                if alive(self, slot, incarnation) {
                     self.synced(slot);
                 }
             }
-            Ev::SnapshotMade { slot, life } => {
-                if alive(self, slot, life) {
+            Ev::SnapshotMade { slot, incarnation } => {
+                if alive(self, slot, incarnation) {
                     let state = self.nodes[slot].disk.state;
-                    let offer = Bytes::from(self.rng.roll().to_le_bytes().to_vec());
+                    let offer = Bytes::from(self.rng.next_u64().to_le_bytes().to_vec());
                     self.nodes[slot].view = Some((offer.clone(), state));
                     self.handle(slot, Event::Snapshot { index: state.applied, offer });
                 }
             }
-            Ev::Fetched { slot, life, from, offer } => {
-                if alive(self, slot, life) && self.nodes[slot].fetching.as_ref() == Some(&offer) {
+            Ev::Fetched { slot, incarnation, from, offer } => {
+                if alive(self, slot, incarnation) && self.nodes[slot].fetching.as_ref() == Some(&offer) {
                     self.fetched(slot, from, &offer);
                 }
             }
@@ -305,11 +307,11 @@ impl World {
         if self.nodes[slot].q.is_some() {
             return;
         }
-        let (nonce, seed) = (self.rng.roll(), self.rng.roll());
+        let (nonce, seed) = (self.rng.next_u64(), self.rng.next_u64());
         let (origin, ppm) = (self.rng.below(1000 * SEC), self.rng.below(20_000));
         let t = self.t;
         let n = &mut self.nodes[slot];
-        n.life += 1;
+        n.incarnation += 1;
         (n.clock_start, n.clock_origin, n.clock_ppm) = (t, origin, ppm);
         n.state = n.disk.state;
         (n.disk.staged, n.view, n.fetching) = (None, None, None);
@@ -355,7 +357,7 @@ impl World {
     pub fn wipe(&mut self, slot: usize) {
         self.crash(slot);
         let old = self.nodes[slot].id;
-        let id = if self.keeps_identity { old } else { NodeId(self.rng.roll() | 1) };
+        let id = if self.keeps_identity { old } else { NodeId(self.rng.next_u64() | 1) };
         self.note(|| format!("{old:?} lost its store, comes back as {id:?}"));
         self.slots.insert(id, slot);
         let n = &mut self.nodes[slot];
@@ -408,22 +410,22 @@ impl World {
         if n.syncing > 0 || n.queue.is_empty() {
             return;
         }
-        let (life, count) = (n.life, n.queue.len());
+        let (incarnation, count) = (n.incarnation, n.queue.len());
         let took = match n.slow_disk {
             true => self.rng.range(100 * MS, 2 * SEC),
             false => self.rng.range(200, 8 * MS),
         };
         self.nodes[slot].syncing = count;
-        self.push(took, Ev::Synced { slot, life });
+        self.push(took, Ev::Synced { slot, incarnation });
     }
 
     pub fn handle(&mut self, slot: usize, event: Event) {
         let now = self.nodes[slot].local(self.t);
         let n = &mut self.nodes[slot];
         let Some(q) = &mut n.q else { return };
-        let (id, life) = (n.id, n.life);
+        let (id, incarnation) = (n.id, n.incarnation);
         for e in q.handle(now, event) {
-            self.effect(slot, id, life, e);
+            self.effect(slot, id, incarnation, e);
         }
         self.start_sync(slot);
         let n = &mut self.nodes[slot];
@@ -432,11 +434,11 @@ impl World {
         if at < n.timer_at {
             n.timer_at = at;
             let after = at - self.t;
-            self.push(after, Ev::Timer { slot, life });
+            self.push(after, Ev::Timer { slot, incarnation });
         }
     }
 
-    fn effect(&mut self, slot: usize, id: NodeId, life: u64, e: Effect) {
+    fn effect(&mut self, slot: usize, id: NodeId, incarnation: u64, e: Effect) {
         match e {
             Effect::Persist(p) => self.nodes[slot].queue.push_back(Write::Persist(p)),
             Effect::Send { to, data } => self.send(slot, id, to, data),
@@ -457,7 +459,7 @@ impl World {
             }
             Effect::NeedSnapshot { .. } => {
                 let took = self.rng.range(MS, 100 * MS);
-                self.push(took, Ev::SnapshotMade { slot, life });
+                self.push(took, Ev::SnapshotMade { slot, incarnation });
             }
             Effect::DropSnapshot => self.nodes[slot].view = None,
             Effect::Fetch { from, offer, .. } => {
@@ -465,7 +467,7 @@ impl World {
                 let took =
                     if self.rng.percent(10) { self.rng.below(15 * SEC) } else { self.rng.below(500 * MS) };
                 self.nodes[slot].fetching = Some(offer.clone());
-                self.push(took, Ev::Fetched { slot, life, from, offer });
+                self.push(took, Ev::Fetched { slot, incarnation, from, offer });
             }
             Effect::DropFetched => {
                 self.nodes[slot].fetching = None;
@@ -507,7 +509,7 @@ impl World {
     /// One client call: a write at the leader mostly, a read anywhere.
     fn client(&mut self) {
         let slot = self.rng.below(self.nodes.len() as u64) as usize;
-        self.ask_in(slot);
+        self.request_join(slot);
         let leader = (0..self.nodes.len())
             .find(|s| self.nodes[*s].leads && self.nodes[*s].up(self.t) && self.deaf != Some(*s));
         let target = if self.rng.percent(80) { leader.unwrap_or(slot) } else { slot };
@@ -531,7 +533,7 @@ impl World {
     }
 
     /// A monitor that belongs nowhere asks any other to be let in.
-    fn ask_in(&mut self, slot: usize) {
+    fn request_join(&mut self, slot: usize) {
         let n = &self.nodes[slot];
         let outside = n.up(self.t)
             && n.state.applied == 0

@@ -9,16 +9,16 @@
 //! ([`Event::Readable`]); what a member forwarded is answered to that member alone; nothing of another member
 //! is believed before it said who it is.
 
-mod others;
+mod peers;
 mod quorum_side;
 #[cfg(test)]
 mod tests;
 mod transfers;
 
-use crate::heard::Heard;
+use crate::inbound::InboundSessions;
 use crate::machine::{Effect, Event, LogLevel, Machine, QuorumInfo, SessionId};
 use crate::proxies::{Proxies, is_proxy};
-use crate::transfer::{Incoming, Stage, Sum, Want};
+use crate::transfer::{Incoming, PartRequest, Stage, Sum};
 use crate::wire::{Forward, Gone, Hello, Retired, Route};
 use crate::{Batch, Proposal};
 use bytes::Bytes;
@@ -129,7 +129,7 @@ pub enum Output<E> {
     /// Close the view.
     CloseView,
     /// Send the piece of the view that begins there ([`crate::Packer`]) to a member; lost without a session.
-    SendPart(String, Want),
+    SendPart(String, PartRequest),
     /// Send an envelope of the quorum's machine to a member; lost without a session. The newest counts when
     /// several wait.
     Envelope(String, Bytes),
@@ -181,10 +181,10 @@ pub struct Member<M: Machine> {
     info: QuorumInfo,
     /// The members by the program's own list.
     expected: BTreeSet<String>,
-    asked_in: Option<Moment>,
+    join_requested_at: Option<Moment>,
     /// We had a vote when we last looked.
     votes: bool,
-    heard: Heard,
+    heard: InboundSessions,
     /// Members that we can speak to.
     reached: BTreeSet<String>,
     proxies: Proxies<M::Client>,
@@ -233,9 +233,9 @@ impl<M: Machine> Member<M> {
             readable: false,
             info: QuorumInfo::default(),
             expected: BTreeSet::new(),
-            asked_in: None,
+            join_requested_at: None,
             votes: false,
-            heard: Heard::default(),
+            heard: InboundSessions::default(),
             reached: BTreeSet::new(),
             proxies: Proxies::new(),
             handed: BTreeSet::new(),
@@ -316,7 +316,7 @@ impl<M: Machine> Member<M> {
             Input::Machine(event) => self.tell(event),
             Input::Persisted(token) => self.quorum_event(quorum::Event::Persisted(token)),
             Input::Applied(index) => self.quorum_event(quorum::Event::Applied(index)),
-            Input::Staged(transfer, sum) => self.staged(transfer, sum),
+            Input::Staged(transfer, sum) => self.on_staged(transfer, sum),
             Input::Restored(keys) => self.restored = Some(keys),
             Input::Viewed { transfer, index, sum } => self.viewed(transfer, index, sum),
             Input::Reached(name) => self.reached(name),
@@ -369,7 +369,7 @@ impl<M: Machine> Member<M> {
 
     fn tick(&mut self) {
         self.quorum_event(quorum::Event::Tick);
-        self.ask_in();
+        self.request_join();
         self.maybe_found();
     }
 

@@ -75,13 +75,13 @@ impl<M: Machine> Member<M> {
             }
             quorum::Effect::BecameLeader { term } => {
                 self.log(LogLevel::Info, format!("leads in term {term}"));
-                self.office(false);
-                self.office(true);
+                self.set_leadership(false);
+                self.set_leadership(true);
             }
             quorum::Effect::BecameFollower { term, leader } => {
                 let leader = leader.map_or("no leader".to_owned(), |l| l.to_string());
                 self.log(LogLevel::Info, format!("follows in term {term}: {leader}"));
-                self.office(false);
+                self.set_leadership(false);
                 self.forget_clients();
             }
             quorum::Effect::Refused { tag, why, .. } => {
@@ -142,7 +142,7 @@ impl<M: Machine> Member<M> {
 
     /// This member leads, or does not (any more). The machine hears of each change, also when it leads again
     /// at once.
-    fn office(&mut self, leads: bool) {
+    fn set_leadership(&mut self, leads: bool) {
         if self.info.leads != leads {
             self.info.leads = leads;
             self.info = self.view();
@@ -179,14 +179,14 @@ impl<M: Machine> Member<M> {
         let leader = v.leader.map(|m| m.name);
         let leader_away = leader.as_ref().is_some_and(|l| self.away.contains(l));
         let state = if leader_away { MonState::Electing } else { v.state };
-        let here = |n: &String| !leader_away && !self.away.contains(n);
+        let is_present = |n: &String| !leader_away && !self.away.contains(n);
         // Stock's lone monitor shows 3 at first and 2 more after each start; in a quorum, epochs are even.
         let alone = v.members.len() == 1 && leader.is_some();
         QuorumInfo {
             state,
             leads: self.info.leads,
-            leader: leader.filter(here),
-            quorum: v.quorum.into_iter().map(|m| m.name).filter(here).collect(),
+            leader: leader.filter(is_present),
+            quorum: v.quorum.into_iter().map(|m| m.name).filter(is_present).collect(),
             election_epoch: if alone { v.election_epoch - 1 } else { v.election_epoch },
             since: Utime::ZERO + Duration::from_nanos(now.as_nanos()).saturating_sub(v.quorum_age),
         }

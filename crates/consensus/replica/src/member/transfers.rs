@@ -3,7 +3,7 @@
 
 use super::{Member, Output, Write, message};
 use crate::machine::{LogLevel, Machine};
-use crate::transfer::{Incoming, Offer, Part, Sum, Want};
+use crate::transfer::{Incoming, Offer, Part, PartRequest, Sum};
 use bytes::Bytes;
 use denc::{DencError, Features};
 use quorum::NodeId;
@@ -26,7 +26,7 @@ impl<M: Machine> Member<M> {
 
     /// A member wants a piece of our view. One of a view that is closed by now is not answered: it will get
     /// another offer.
-    pub(super) fn wanted(&mut self, name: String, want: Want) {
+    pub(super) fn on_part_request(&mut self, name: String, want: PartRequest) {
         if self.view == Some(want.transfer) && self.out.is_none() {
             self.outputs.push(Output::SendPart(name, want));
         }
@@ -42,7 +42,7 @@ impl<M: Machine> Member<M> {
             }
         };
         match self.incoming.as_mut().filter(|i| i.from == from && i.offer == offer) {
-            Some(i) => i.ask_again(),
+            Some(i) => i.request_again(),
             None => {
                 let Sum { keys, bytes, .. } = offer.sum;
                 let line =
@@ -51,18 +51,18 @@ impl<M: Machine> Member<M> {
                 self.incoming = Some(Incoming::new(from, index, offer));
             }
         }
-        self.ask_part();
+        self.request_part();
     }
 
     /// There is a new session with a member: what it was asked on the last one may be lost.
-    pub(super) fn ask_part_again(&mut self, member: NodeId) {
+    pub(super) fn request_part_again(&mut self, member: NodeId) {
         if let Some(i) = self.incoming.as_mut().filter(|i| i.from == member) {
-            i.ask_again();
-            self.ask_part();
+            i.request_again();
+            self.request_part();
         }
     }
 
-    fn ask_part(&mut self) {
+    fn request_part(&mut self) {
         if let Some(i) = &mut self.incoming
             && let Some(want) = i.want()
         {
@@ -78,7 +78,7 @@ impl<M: Machine> Member<M> {
         match i.take(part) {
             Ok(Some(stage)) => {
                 self.write(Write::Stage(stage));
-                self.ask_part();
+                self.request_part();
             }
             Ok(None) => {}
             Err(what) => {
@@ -91,10 +91,10 @@ impl<M: Machine> Member<M> {
     }
 
     /// A piece is on disk; with the last one comes what all of them are.
-    pub(super) fn staged(&mut self, transfer: u64, all: Option<Sum>) {
+    pub(super) fn on_staged(&mut self, transfer: u64, all: Option<Sum>) {
         let Some(i) = self.incoming.as_mut().filter(|i| i.offer.transfer == transfer) else { return };
         i.written();
-        let Some(all) = all else { return self.ask_part() };
+        let Some(all) = all else { return self.request_part() };
         let (from, offer, index) = (i.from, i.offer, i.index);
         self.incoming = None;
         if all == offer.sum {

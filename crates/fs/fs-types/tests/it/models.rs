@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use denc::Features;
-use dice::Dice;
 use fs_types::client::{FilePath, OpenFlags};
 use fs_types::stored::{dentry_key, parse_dentry_key};
 use fs_types::{Caps, Frag, FragTree, Ino, Inode, InodeRecord, Layout, Xattrs};
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{PoolId, SnapId};
 
@@ -42,17 +42,17 @@ fn a_layout_is_valid_when_its_sizes_fit() {
 
 #[test]
 fn leaves_tile_the_hashes_after_any_splits_and_merges() {
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     let mut tree = FragTree::default();
     for _ in 0..300 {
         let before: Vec<Frag> = tree.leaves().collect();
-        let hash = dice.below(1 << 24) as u32;
-        if dice.one_in(2) {
+        let hash = rng.below(1 << 24) as u32;
+        if rng.one_in(2) {
             let leaf = tree.leaf(hash);
             tree.split(leaf, 2);
             assert_eq!(tree.leaves_in(leaf).collect::<Vec<_>>(), leaf.split(2).collect::<Vec<_>>());
         } else {
-            let frag = Frag::new(hash, dice.below(7) as u32);
+            let frag = Frag::new(hash, rng.below(7) as u32);
             tree.force_leaf(frag);
             assert!(tree.is_leaf(frag));
             let apart = |leaf: &&Frag| !leaf.covers(frag) && !frag.covers(**leaf);
@@ -67,12 +67,12 @@ fn leaves_tile_the_hashes_after_any_splits_and_merges() {
 
 #[test]
 fn xattrs_behave_as_a_map() {
-    let mut dice = Dice::new(2);
+    let mut rng = Rng::new(2);
     let (mut xattrs, mut model) = (Xattrs::default(), BTreeMap::<Bytes, Bytes>::new());
     for _ in 0..300 {
-        let name = Bytes::from(vec![0xfe + dice.below(2) as u8; dice.below(3) as usize]);
-        if dice.one_in(2) {
-            let value = Bytes::from(vec![0; dice.below(3) as usize]);
+        let name = Bytes::from(vec![0xfe + rng.below(2) as u8; rng.below(3) as usize]);
+        if rng.one_in(2) {
+            let value = Bytes::from(vec![0; rng.below(3) as usize]);
             xattrs.set(&name, &value);
             model.insert(name.clone(), value);
         } else {

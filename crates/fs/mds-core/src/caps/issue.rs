@@ -13,12 +13,12 @@ use types::{Epoch, SnapId};
 
 /// The union of many sets of bits, from which any one of them can be left out again.
 #[derive(Clone, Copy, Default)]
-struct Tally {
+struct CapCounts {
     once: Caps,
     twice: Caps,
 }
 
-impl Tally {
+impl CapCounts {
     fn add(&mut self, caps: Caps) {
         self.twice |= self.once & caps;
         self.once |= caps;
@@ -36,14 +36,14 @@ struct Standing {
     is_unlinked: bool,
     /// Its objects are being cut or probed.
     is_frozen: bool,
-    wanted: Tally,
-    held: Tally,
+    wanted: CapCounts,
+    held: CapCounts,
 }
 
 impl State {
     fn standing(&self, ino: Ino) -> Option<Standing> {
         let node = self.store.node(ino)?;
-        let (mut wanted, mut held) = (Tally::default(), Tally::default());
+        let (mut wanted, mut held) = (CapCounts::default(), CapCounts::default());
         for (_, cap) in self.caps.on(ino) {
             wanted.add(cap.wanted);
             held.add(cap.held);

@@ -15,7 +15,7 @@ impl State {
     }
 
     /// How many more caps the client may get without asking for them.
-    pub(crate) fn room_for_caps(&self, client: ClientId) -> usize {
+    pub(crate) fn caps_allowance(&self, client: ClientId) -> usize {
         let (most, least) = (self.settings.max_caps_per_client, self.settings.min_caps_per_client);
         let limit = if self.is_under_pressure() { most.min(least) } else { most };
         limit.saturating_sub(self.caps.count_of(client))
@@ -27,7 +27,7 @@ impl State {
     pub(crate) fn is_throttled(&self, client: ClientId, op: &Op) -> bool {
         let pins = matches!(op, Op::Lookup(_) | Op::Create(_) | Op::Mknod(_) | Op::Mkdir(_) | Op::Symlink);
         pins && self.store.cache_bytes() / 17 > self.settings.store.cache_bytes / 16
-            && self.room_for_caps(client) == 0
+            && self.caps_allowance(client) == 0
             && self.caps.count_of(client) * self.sessions.len() >= self.caps.len()
     }
 

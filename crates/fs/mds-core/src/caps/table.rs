@@ -68,7 +68,7 @@ fn is_after(a: u32, b: u32) -> bool {
 type Holders = SmallVec<[(ClientId, Cap); 1]>;
 
 /// The room that a second holder brings. More tend to follow, and each move of the list costs an allocation.
-const SHARED_ROOM: usize = 4;
+const SHARED_CAPACITY: usize = 4;
 
 fn position(holders: &Holders, client: ClientId) -> Result<usize, usize> {
     holders.binary_search_by_key(&client, |(holder, _)| *holder)
@@ -99,7 +99,7 @@ impl CapTable {
 
     /// Their memory, with lists as empty as they are after growing.
     pub fn bytes(&self) -> u64 {
-        let shared = (self.len - self.caps.count()) * SHARED_ROOM * size_of::<(ClientId, Cap)>();
+        let shared = (self.len - self.caps.count()) * SHARED_CAPACITY * size_of::<(ClientId, Cap)>();
         self.caps.bytes() + (shared + 2 * self.len * size_of::<Ino>()) as u64
     }
 
@@ -110,7 +110,8 @@ impl CapTable {
 
     /// Speeds up the calls about a batch of inodes, which follow.
     pub fn prefetch(&self, inos: impl Iterator<Item = Ino>) {
-        let clients = |holders: &Holders| holders.iter().take(SHARED_ROOM).fold(0, |all, (of, _)| all ^ of.0);
+        let clients =
+            |holders: &Holders| holders.iter().take(SHARED_CAPACITY).fold(0, |all, (of, _)| all ^ of.0);
         self.caps.prefetch(inos, clients);
     }
 
@@ -161,7 +162,7 @@ impl CapTable {
         let list = self.by_client.entry(client).or_default();
         let cap = Cap { id: self.last_id, slot, list_index: list.len() as u32, ..Cap::default() };
         if holders.len() == 1 {
-            holders.reserve_exact(SHARED_ROOM - 1);
+            holders.reserve_exact(SHARED_CAPACITY - 1);
         }
         holders.insert(at, (client, cap));
         list.push(ino);
@@ -315,7 +316,7 @@ mod tests {
     #[test]
     fn a_clients_list_follows_its_caps_in_any_order_of_removal() {
         let (mut table, mut model) = (CapTable::default(), std::collections::BTreeSet::new());
-        let mut rng = dice::Dice::new(1);
+        let mut rng = rng::Rng::new(1);
         for _ in 0..5000 {
             let (ino, client) = (Ino(rng.below(40)), ClientId(rng.below(3)));
             match rng.below(4) {

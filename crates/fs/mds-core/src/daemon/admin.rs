@@ -3,7 +3,7 @@
 use super::event::{Effect, Exit};
 use super::state::Daemon;
 use crate::commands::Running;
-use command::{Ask, as_json, fail, text};
+use command::{CommandRequest, as_json, fail, text};
 use serde_json::{Value, json};
 use types::Errno;
 use types::mdsmap::{RANK_NONE, state};
@@ -74,7 +74,7 @@ impl Daemon {
         ]
     }
 
-    pub(super) fn command(&mut self, id: u64, request: Ask, out: &mut Vec<Effect>) {
+    pub(super) fn command(&mut self, id: u64, request: CommandRequest, out: &mut Vec<Effect>) {
         let (answer, exit) = match request.prefix.as_str() {
             "status" => (as_json(&request, &self.status()), None),
             "exit" => (text("Exiting...\n"), Some(Exit::Stopped)),
@@ -104,7 +104,7 @@ impl Daemon {
             "cluster_fsid": self.rados.map().fsid.to_string(),
             "whoami": self.info().map_or(RANK_NONE, |info| info.rank),
             "id": self.global_id,
-            "want_state": state::name(self.wanted),
+            "want_state": state::name(self.want_state),
             "state": state::name(self.state()),
             "fs_name": self.rank.as_ref().map(|_| &self.map.fs_name),
             "mdsmap_epoch": self.map.epoch.0,

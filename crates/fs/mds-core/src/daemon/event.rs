@@ -41,7 +41,7 @@ pub enum Event {
     /// A client's connection ended for good.
     ClientClosed(u64),
     /// One of [`super::COMMANDS`]; [`Effect::CommandReply`] follows. The caller's rights are checked.
-    Command(u64, Box<command::Ask>),
+    Command(u64, Box<command::CommandRequest>),
     /// All events that were ready have been given: what they journaled leaves as one write. Must follow every
     /// batch of events.
     Flush,

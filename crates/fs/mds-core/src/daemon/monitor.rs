@@ -21,7 +21,7 @@ use types::{EntityAddr, EntityName, EntityType, Epoch};
 
 const FEATURES: Features = Features(types::features::SUPPORTED);
 /// A daemon that ends waits so long for the monitors to take it out of the map.
-const FAREWELL: Duration = Duration::from_secs(2);
+const LAST_BEACON_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two tries of a blocklist entry that the monitors refused.
 const BLOCKLIST_RETRY: Duration = Duration::from_secs(5);
 /// Each line of the cluster log costs the monitors a commit. The others are in the daemon's own log alone.
@@ -89,7 +89,7 @@ impl Daemon {
 
     /// A daemon boots when it knows the cluster, and could write to it.
     pub(super) fn send_beacon(&mut self, out: &mut Vec<Effect>) {
-        let boots = self.wanted == state::BOOT;
+        let boots = self.want_state == state::BOOT;
         if !self.is_mon_open || self.rados.map().epoch == Epoch(0) || (boots && self.is_blocklisted()) {
             return;
         }
@@ -101,7 +101,7 @@ impl Daemon {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             fsid: self.rados.map().fsid,
             global_id: self.global_id,
-            state: self.wanted,
+            state: self.want_state,
             seq: self.beacons.next(self.now),
             name: self.identity.name.clone(),
             compat: compat(),
@@ -114,8 +114,8 @@ impl Daemon {
     }
 
     pub(super) fn want(&mut self, wanted: i32, out: &mut Vec<Effect>) {
-        if self.ending.is_none() && self.wanted != wanted {
-            self.wanted = wanted;
+        if self.ending.is_none() && self.want_state != wanted {
+            self.want_state = wanted;
             self.send_beacon(out);
         }
     }
@@ -126,8 +126,8 @@ impl Daemon {
             return self.exit(exit, out);
         }
         self.want(wanted, out);
-        let patience = if wanted == state::DAMAGED { self.options.beacon_grace } else { FAREWELL };
-        self.ending.get_or_insert((exit, self.now + patience));
+        let timeout = if wanted == state::DAMAGED { self.options.beacon_grace } else { LAST_BEACON_TIMEOUT };
+        self.ending.get_or_insert((exit, self.now + timeout));
     }
 
     /// Gives the rank up unharmed, for a daemon of stock's to take.
@@ -168,13 +168,13 @@ impl Daemon {
         };
         let (rank, state) = (info.rank, info.state);
         if state != before && self.ending.is_none() {
-            self.wanted = state;
+            self.want_state = state;
             let text = format!("{} in epoch {} of the MDS map", state::name(state), self.map.epoch);
             self.log(Level::INFO, text, out);
         }
         // The monitors ignore what a daemon wants until it has seen its newest map. And the answer to a first
         // beacon may have been lost, without which the daemon is laggy.
-        if self.wanted != state || before == state::BOOT {
+        if self.want_state != state || before == state::BOOT {
             self.send_beacon(out);
         }
         if rank == RANK_NONE || self.ending.is_some() {
@@ -245,7 +245,7 @@ impl Daemon {
         self.last_mon_request += 1;
         let id = AskId(self.last_mon_request);
         self.blocklisting.insert(id, addr);
-        self.tell_rados(rados_core::Event::AskMon(id, Message::new(&command, FEATURES)), out);
+        self.tell_rados(rados_core::Event::MonRequest(id, Message::new(&command, FEATURES)), out);
     }
 
     pub(super) fn blocklist_answered(&mut self, id: AskId, msg: &Message, out: &mut Vec<Effect>) {

@@ -5,9 +5,9 @@ use super::event::{Effect, Exit, Identity};
 use super::options::Options;
 use crate::commands::Running;
 use crate::{ClientPeer, Rank, RankEffect, RankEvent};
-use dice::Dice;
 use messages::Message;
 use rados_core::AskId;
+use rng::Rng;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use types::mdsmap::{MdsInfo, MdsMap, state};
@@ -24,7 +24,7 @@ pub struct Daemon {
     pub(super) is_mon_open: bool,
     pub(super) beacons: Beacons,
     /// The state that beacons ask for.
-    pub(super) wanted: i32,
+    pub(super) want_state: i32,
     /// The newest map. Without a file system it has only this daemon.
     pub(super) map: Arc<MdsMap>,
     /// The epoch of the map that the rank has.
@@ -60,7 +60,7 @@ pub struct Daemon {
 
 impl Daemon {
     /// A daemon that waits for its first session with a monitor.
-    pub fn new(identity: Identity, options: Options, rng: Dice) -> Daemon {
+    pub fn new(identity: Identity, options: Options, rng: Rng) -> Daemon {
         Daemon {
             identity,
             options,
@@ -69,7 +69,7 @@ impl Daemon {
             global_id: 0,
             is_mon_open: false,
             beacons: Beacons::default(),
-            wanted: state::BOOT,
+            want_state: state::BOOT,
             map: Arc::default(),
             passed_on: Epoch(0),
             rados: rados_core::Client::new(rng),

@@ -2,8 +2,8 @@
 
 use super::*;
 use denc::Features;
-use dice::Dice;
 use messages::{MMdsBeacon, MMdsMap, MOsdMap, Message, Payload};
+use rng::Rng;
 use std::sync::Arc;
 use std::time::Duration;
 use types::mdsmap::{MdsInfo, MdsMap, RANK_NONE, state};
@@ -26,7 +26,7 @@ fn address() -> EntityAddr {
 impl World {
     fn standby() -> World {
         let identity = Identity { name: "a".into(), addrs: AddrVec(vec![address()]), ..Identity::default() };
-        let daemon = Daemon::new(identity, Options::default(), Dice::new(1));
+        let daemon = Daemon::new(identity, Options::default(), Rng::new(1));
         let mut w = World { daemon, now: Utime::from_secs(1000), epoch: Epoch(1), effects: Vec::new() };
         w.event(Event::MonOpened { global_id: GID });
         w.osdmap(1, false);

@@ -141,7 +141,7 @@ pub(super) fn setattr(cx: &mut Context, request: &MClientRequest, args: &Setattr
     let (stamp, client_size) = (cx.stamp(request), plausible_size(cx, args.old_size));
     if mask.contains(Mask::SIZE) && args.size > inode.size.max(client_size) {
         refuse_if(args.size > cx.state.mdsmap.max_file_size, Errno::EFBIG)?;
-        cx.check_pool_room(request, ino)?;
+        cx.check_pool_space(request, ino)?;
     }
     cx.commit(request, |txn| {
         if mask.contains(Mask::SIZE) {

@@ -107,7 +107,7 @@ pub(super) fn set_fields(
     of_dir: bool,
 ) -> Result<Reply, Stop> {
     let ino = cx.resolve_head(request, Access::POLICY)?;
-    cx.check_pool_room(request, ino)?;
+    cx.check_pool_space(request, ino)?;
     refuse_if(of_dir && !cx.node(ino)?.inode().mode.is_dir(), Errno::ENOTDIR)?;
     change(cx, request, ino, of_dir, |_, old| Ok(with_fields(old, fields)))
 }

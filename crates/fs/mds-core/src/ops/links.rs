@@ -131,7 +131,7 @@ pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     let removal = match &to.entry {
         Some(victim) => {
             refuse_if(victim.alternate_name != request.alternate_name, Errno::EINVAL)?;
-            cx.check_pool_room(request, to.dir)?;
+            cx.check_pool_space(request, to.dir)?;
             protect_other_names(cx, to.dir, victim.ino)?;
             Some(Removal::prepare(cx, &to, victim, is_dir)?)
         }

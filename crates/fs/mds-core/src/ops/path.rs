@@ -145,7 +145,7 @@ impl Context<'_> {
         let too_long =
             new.name.len() > NAME_MAX || request.alternate_name.len() as u64 > limits.alternate_name_max;
         refuse_if(too_long, Errno::ENAMETOOLONG)?;
-        self.check_pool_room(request, new.dir)?;
+        self.check_pool_space(request, new.dir)?;
         let entries = self.node(new.dir)?.inode().dirstat.entries().unsigned_abs();
         let is_full = (limits.dir_max_entries != 0 && entries >= limits.dir_max_entries)
             || self.state.store.fragment_len(new.dir, &new.name) >= limits.fragment_size_max;
@@ -153,7 +153,7 @@ impl Context<'_> {
     }
 
     /// Refuses a change that takes room while the metadata pool is full. Removals never call this.
-    pub(super) fn check_pool_room(&self, request: &MClientRequest, ino: Ino) -> Result<(), Stop> {
+    pub(super) fn check_pool_space(&self, request: &MClientRequest, ino: Ino) -> Result<(), Stop> {
         let pool = self.state.osdmap.pool(PoolId(self.state.mdsmap.metadata_pool));
         let is_full = !self.replay && pool.is_some_and(|pool| pool.has_flag(types::pool::flag::FULL));
         let exempt = Access { when_full: true, ..Access::NONE };

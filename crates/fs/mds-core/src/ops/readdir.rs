@@ -23,17 +23,17 @@ const MAX_ENTRIES: usize = 2048;
 const HEADER_BYTES: usize = 1024;
 
 /// What is left of a reply. Linux's client has allocated room for just as many names as it asks for.
-struct Room {
+struct ReplyBudget {
     entries: usize,
     bytes: usize,
     is_empty: bool,
 }
 
-impl Room {
-    fn new(args: &ReaddirArgs) -> Room {
+impl ReplyBudget {
+    fn new(args: &ReaddirArgs) -> ReplyBudget {
         let within = |wanted: u32, most: usize| if wanted == 0 { most } else { most.min(wanted as usize) };
         let bytes = within(args.max_bytes, MAX_BYTES).saturating_sub(HEADER_BYTES);
-        Room { entries: within(args.max_entries, MAX_ENTRIES), bytes, is_empty: true }
+        ReplyBudget { entries: within(args.max_entries, MAX_ENTRIES), bytes, is_empty: true }
     }
 
     fn plain_entries(&self) -> usize {
@@ -90,13 +90,13 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
     let frag = cx.state.store.load_fragment(dir, from)?;
 
     // Those that fit if their inodes are plain. Each inode is looked at only once, when its turn comes.
-    let mut room = Room::new(args);
+    let mut budget = ReplyBudget::new(args);
     let rest =
         cx.state.store.entries(dir, frag, snap, hash).filter(|(h, name, _)| (*h, *name) > (hash, after));
-    let mut cached = Vec::with_capacity(room.plain_entries());
+    let mut cached = Vec::with_capacity(budget.plain_entries());
     let mut to_end = true;
     for (_, name, entry) in rest {
-        if !room.take(name.len() + ListingWriter::ENTRY_BYTES) {
+        if !budget.take(name.len() + ListingWriter::ENTRY_BYTES) {
             to_end = false;
             break;
         }
@@ -125,7 +125,7 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
         cx.grant_listing(dir)?;
     }
     let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT }, names.len());
-    let (mut room, mut listed) = (Room::new(args), cx.begin_listing(dir, snap));
+    let (mut budget, mut listed) = (ReplyBudget::new(args), cx.begin_listing(dir, snap));
     for (index, (name, entry)) in names.iter().enumerate() {
         if index % PREFETCH_BATCH == 0 {
             let batch = names[index..].iter().take(PREFETCH_BATCH).map(|(_, entry)| entry);
@@ -133,7 +133,8 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
             cx.state.store.prefetch(batch.map(|entry| entry.slot));
         }
         cx.state.store.focus(entry.ino, entry.slot);
-        if !room.take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
+        if !budget
+            .take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
         {
             to_end = false;
             break;
@@ -159,7 +160,7 @@ pub(super) fn lssnap(cx: &mut Context, request: &MClientRequest, args: &ReaddirA
 
     let store = &cx.state.store;
     let after = realms::find_snapshot(store, dir, &request.path2.path);
-    let mut room = Room::new(args);
+    let mut budget = ReplyBudget::new(args);
     let mut to_end = true;
     let mut snapshots = Vec::new();
     for snapshot in realms::snapshots_of(store, dir).filter(|snapshot| Some(snapshot.id) > after) {
@@ -167,7 +168,7 @@ pub(super) fn lssnap(cx: &mut Context, request: &MClientRequest, args: &ReaddirA
         let own = cx.node(dir)?.realm().and_then(|realm| realm.snaps.get(&snapshot.id));
         let notes: usize =
             own.iter().flat_map(|own| &own.metadata).map(|(key, value)| 8 + key.len() + value.len()).sum();
-        if !room.take(name.len() + notes + entry_bytes(store, dir, snapshot.id)) {
+        if !budget.take(name.len() + notes + entry_bytes(store, dir, snapshot.id)) {
             to_end = false;
             break;
         }

@@ -68,7 +68,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
     let name = new_name(&realm, &request.path)?;
     refuse_if(realms::snapshots_of(store, dir).count() as u64 >= limits.max_snaps_per_dir, Errno::EMLINK)?;
     refuse_if(request.data.len() as u64 > limits.max_xattr_pairs_size, Errno::E2BIG)?;
-    cx.check_pool_room(request, dir)?;
+    cx.check_pool_space(request, dir)?;
     let splits = node.realm().is_none();
     // Also without a split: until then, clients may have inodes in the wrong realm.
     cx.all_caps_loaded()?;

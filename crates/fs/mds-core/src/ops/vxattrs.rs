@@ -78,7 +78,7 @@ pub(super) fn set(
     client_epoch: Epoch,
 ) -> Result<Reply, Stop> {
     let ino = cx.resolve_head(request, Access::POLICY)?;
-    cx.check_pool_room(request, ino)?;
+    cx.check_pool_space(request, ino)?;
     let value = str::from_utf8(&request.data).map_err(|_| Errno::EINVAL)?;
     let is_dir = cx.node(ino)?.inode().mode.is_dir();
     match name {

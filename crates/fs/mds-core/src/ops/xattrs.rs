@@ -59,7 +59,7 @@ fn change(
     let limit = cx.state.settings.max_xattr_pairs_size;
     if let Some(value) = value {
         refuse_if(value.len() as u64 > limit, Errno::ENOSPC)?;
-        cx.check_pool_room(request, ino)?;
+        cx.check_pool_space(request, ino)?;
     }
     cx.write(ino, Caps::XATTR_SHARED);
     cx.acquire()?;

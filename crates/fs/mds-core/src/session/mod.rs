@@ -2,7 +2,7 @@
 
 mod commands;
 mod eviction;
-mod life;
+mod lifecycle;
 mod table;
 
 pub(crate) use table::{Connection, Outgoing, Session, Sessions, Status};

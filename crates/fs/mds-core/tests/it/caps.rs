@@ -63,11 +63,11 @@ fn an_undurable_change_is_shown_to_its_author_alone() {
     assert!(!lab.call(X, &create(Ino::ROOT, "x")).safe);
     target(&lab.call(X, &lookup(Ino::ROOT, "x")));
     assert!(!lab.call(Y, &create(Ino::ROOT, "y")).safe, "other names of the directory do not wait");
-    let look = lab.submit(Y, &lookup(Ino::ROOT, "x"));
-    assert_eq!(lab.reply(Y, look), None);
+    let lookup_tid = lab.submit(Y, &lookup(Ino::ROOT, "x"));
+    assert_eq!(lab.reply(Y, lookup_tid), None);
     lab.is_stalled = false;
     lab.settle();
-    target(&lab.reply(Y, look).unwrap());
+    target(&lab.reply(Y, lookup_tid).unwrap());
     assert!(lab.client(X).replies.values().all(|replies| replies.last().unwrap().safe));
 }
 
@@ -197,13 +197,13 @@ fn a_snapshot_gets_what_its_writer_flushes_later() {
     let snap = target(&lab.call(Y, &request(Op::Mksnap, dir, "/s"))).snap;
     let later = MClientCaps { snap_follows: snap, ..lab.flush(X, file, 900) };
     lab.send(X, &later, 1);
-    let look = lab.submit(Y, &request(Op::Lookup(Caps::ANY_SHARED), dir, "/s/f"));
-    assert_eq!((lab.reply(Y, look), lab.bits(X, file)), (None, "pAsLsXsFscr".into()));
+    let lookup_tid = lab.submit(Y, &request(Op::Lookup(Caps::ANY_SHARED), dir, "/s/f"));
+    assert_eq!((lab.reply(Y, lookup_tid), lab.bits(X, file)), (None, "pAsLsXsFscr".into()));
     let earlier =
         MClientCaps { op: CapOp::FlushSnap, cap_id: 0, size: 100, snap_follows: SnapId(1), ..later };
     lab.send(X, &earlier, 2);
     lab.obey_all();
-    let old = target(&lab.reply(Y, look).unwrap());
+    let old = target(&lab.reply(Y, lookup_tid).unwrap());
     assert_eq!((old.snap, old.size, old.cap.caps.to_string()), (snap, 100, "pAsLsXsFscr".into()));
     assert_eq!(target(&lab.call(Y, &getattr(file))).size, 900);
     assert!(

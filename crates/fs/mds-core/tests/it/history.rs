@@ -5,9 +5,9 @@
 
 use crate::lab::*;
 use crate::paths::*;
-use dice::Dice;
 use fs_types::client::*;
 use fs_types::{Caps, Ino, Mode};
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use types::SnapId;
 
@@ -102,7 +102,7 @@ fn listed(lab: &mut Lab, base: Ino, path: &str) -> Tree {
 }
 
 /// One random request of `X`. The model follows if it succeeds.
-fn change(lab: &mut Lab, model: &mut Model, rng: &mut Dice, step: u32) {
+fn change(lab: &mut Lab, model: &mut Model, rng: &mut Rng, step: u32) {
     let linked: Vec<((Ino, String), Ino)> = model.names.clone().into_iter().collect();
     let dirs = linked.iter().map(|(_, ino)| *ino).filter(|ino| model.modes[ino].is_dir());
     let dir = *rng.pick(&dirs.chain([Ino::ROOT]).collect::<Vec<_>>());
@@ -161,7 +161,7 @@ fn check_snapshots(lab: &mut Lab, model: &Model) {
 }
 
 fn run(seed: u64) {
-    let (mut lab, mut model, rng) = (Lab::new(), Model::default(), &mut Dice::stream(seed, 0));
+    let (mut lab, mut model, rng) = (Lab::new(), Model::default(), &mut Rng::stream(seed, 0));
     let mut clients = [(X, Realms::default()), (Y, Realms::default())];
     for step in 0..150 {
         change(&mut lab, &mut model, rng, step);

@@ -1,25 +1,25 @@
 //! A client that sends well-formed nonsense must neither crash the rank nor hold up another for good.
 
 use crate::lab::*;
-use dice::Dice;
 use fs_types::client::*;
 use fs_types::{Caps, Frag, Ino, Layout, Mode};
+use rng::Rng;
 use types::{Epoch, SnapId};
 
-fn pick<T: Copy>(rng: &mut Dice, items: &[T]) -> T {
+fn pick<T: Copy>(rng: &mut Rng, items: &[T]) -> T {
     *rng.pick(items)
 }
 
-fn number(rng: &mut Dice) -> u64 {
+fn number(rng: &mut Rng) -> u64 {
     pick(rng, &[0, 1, 2, 3, 5000, 9 << 20, u64::MAX - 1, u64::MAX])
 }
 
-fn bits(rng: &mut Dice) -> Caps {
+fn bits(rng: &mut Rng) -> Caps {
     let random = Caps(rng.below(1 << 17) as u32);
     pick(rng, &[Caps::NONE, Caps::ANY, Caps::FILE_WR, random])
 }
 
-fn cap_message(rng: &mut Dice, ino: Ino, cap: Held) -> MClientCaps {
+fn cap_message(rng: &mut Rng, ino: Ino, cap: Held) -> MClientCaps {
     MClientCaps {
         op: pick(rng, &[CapOp::Update, CapOp::Update, CapOp::Flush, CapOp::FlushSnap, CapOp::Import]),
         ino,
@@ -43,7 +43,7 @@ fn cap_message(rng: &mut Dice, ino: Ino, cap: Held) -> MClientCaps {
 }
 
 /// The operations with the most arguments, at their extremes.
-fn odd_request(rng: &mut Dice, inos: &[Ino]) -> MClientRequest {
+fn odd_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
     let [a, b, c] = [(); 3].map(|()| pick(rng, &[0, 1, 65536, 0xffff_0000, 25 << 24, u32::MAX]));
     let (start, length) = (number(rng), number(rng));
     let (rule, kind) = (LockRule::from_code(rng.below(6) as u8), LockType::from_code(rng.below(5) as u8));
@@ -83,7 +83,7 @@ fn odd_request(rng: &mut Dice, inos: &[Ino]) -> MClientRequest {
     }
 }
 
-fn any_request(rng: &mut Dice, inos: &[Ino]) -> MClientRequest {
+fn any_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
     if rng.one_in(3) {
         return odd_request(rng, inos);
     }
@@ -114,7 +114,7 @@ fn any_request(rng: &mut Dice, inos: &[Ino]) -> MClientRequest {
 }
 
 fn run(seed: u64) {
-    let (mut lab, rng) = (Lab::new(), &mut Dice::stream(seed, 0));
+    let (mut lab, rng) = (Lab::new(), &mut Rng::stream(seed, 0));
     let dir = target(&lab.call(Y, &request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d"))).ino;
     let first = lab.create(X, "f");
     let mut inos = vec![Ino::NONE, Ino::GLOBAL_REALM, Ino::stray_dir(0), Ino(1 << 41), first, first];

@@ -180,7 +180,7 @@ fn exclusive_bits_from_an_earlier_daemon_are_revoked_under_root_squash() {
 
 #[test]
 fn a_client_that_can_check_root_squash_is_told_its_grants() {
-    let told = |rights: &str, can_check: bool| {
+    let grants = |rights: &str, can_check: bool| {
         let mut lab = Lab::new();
         let mut open = MClientSession::new(SessionOp::RequestOpen, 0);
         open.metadata.features = feature::offered();
@@ -193,9 +193,9 @@ fn a_client_that_can_check_root_squash_is_told_its_grants() {
         auths.into_iter().map(|auth| (auth.scope.path, auth.scope.root_squash)).collect::<Vec<_>>()
     };
     let mixed = "allow rw path=/a/, allow rw root_squash, allow r path=/b, allow rw fsname=other";
-    assert_eq!(told(mixed, true), [(String::new(), true), ("a".to_owned(), false)]);
-    assert_eq!(told(mixed, false), []);
-    assert_eq!(told("allow rw path=/a", true), []);
+    assert_eq!(grants(mixed, true), [(String::new(), true), ("a".to_owned(), false)]);
+    assert_eq!(grants(mixed, false), []);
+    assert_eq!(grants("allow rw path=/a", true), []);
 }
 
 #[test]

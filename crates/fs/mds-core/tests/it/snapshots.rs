@@ -157,8 +157,8 @@ fn a_file_has_the_snapshots_of_all_its_names() {
     assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
     lab.call(Y, &getattr(ino));
     lab.run(Op::Unlink, "b/f").unwrap();
-    let told = decode_snap_trace(&lab.take::<MClientSnap>(Y).pop().unwrap().trace).unwrap();
-    assert_eq!((told[0].parent, write_context(&told)), (Ino::ROOT, vec![of_b]));
+    let realms = decode_snap_trace(&lab.take::<MClientSnap>(Y).pop().unwrap().trace).unwrap();
+    assert_eq!((realms[0].parent, write_context(&realms)), (Ino::ROOT, vec![of_b]));
     mksnap(&mut lab, "b/.snap/without");
     assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
     lab.release(Y, ino);

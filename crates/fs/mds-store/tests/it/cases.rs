@@ -467,11 +467,11 @@ fn flipped_bits_in_any_object_cause_no_panic() {
     let (mut opened, mut refused) = (0, 0);
     for _ in 0..150 {
         lab.rados = sound.clone();
-        for name in [JOURNAL.0, JOURNAL.0, lab.dice.pick(&names).as_str()] {
+        for name in [JOURNAL.0, JOURNAL.0, lab.rng.pick(&names).as_str()] {
             let object = lab.rados.object_mut(METADATA, name).unwrap();
             let mut flip = |bytes: &mut [u8]| {
-                let at = lab.dice.index(bytes.len().max(1));
-                bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << lab.dice.below(8));
+                let at = lab.rng.index(bytes.len().max(1));
+                bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << lab.rng.below(8));
             };
             flip(&mut object.data);
             for value in object.omap.values_mut() {

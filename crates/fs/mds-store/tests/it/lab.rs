@@ -1,11 +1,11 @@
 //! [`Lab`]: a store with its objects, and the few file system operations that tests need.
 
 use bytes::Bytes;
-use dice::Dice;
 use fs_types::stored::SessionRecord;
 use fs_types::{ClientId, ClientInst, FileType, Ino, Inode, Mode, Realm, RealmFlags, SnapInfo};
 use mds_store::testing::Rados;
 use mds_store::{Config, Damage, Entry, Failure, Limits, Miss, NewInode, Output, ScrubOptions, Store, Txn};
+use rng::Rng;
 use std::time::Duration;
 use types::{PoolId, SnapId, Utime};
 
@@ -17,7 +17,7 @@ pub const HEAD: SnapId = SnapId::HEAD;
 pub struct Lab {
     pub store: Store,
     pub rados: Rados,
-    pub dice: Dice,
+    pub rng: Rng,
     pub config: Config,
     pub now: Utime,
     /// The id of the last request.
@@ -30,8 +30,8 @@ impl Lab {
     pub fn new(seed: u64, limits: Limits) -> Lab {
         let config = Config { metadata_pool: METADATA, data_pools: vec![DATA], limits };
         let now = Utime::from_secs(1_000_000);
-        let (store, dice) = (Store::create(config.clone(), now, SnapId(0)), Dice::stream(seed, 0));
-        let mut lab = Lab { store, rados: Rados::new(), dice, config, now, tid: 0, notices: Vec::new() };
+        let (store, rng) = (Store::create(config.clone(), now, SnapId(0)), Rng::stream(seed, 0));
+        let mut lab = Lab { store, rados: Rados::new(), rng, config, now, tid: 0, notices: Vec::new() };
         lab.opened().unwrap();
         let inst = ClientInst { name: CLIENT.name(), ..ClientInst::default() };
         lab.store.open_session(SessionRecord { inst, ..SessionRecord::default() });
@@ -44,7 +44,7 @@ impl Lab {
         self.store.step(self.now);
         while let Some(output) = self.store.poll() {
             match output {
-                Output::Rados(id, ask) => self.rados.submit(id, ask),
+                Output::Rados(id, request) => self.rados.submit(id, request),
                 Output::Ready(_) | Output::Durable(_) => {}
                 notice => self.notices.push(notice),
             }
@@ -54,7 +54,7 @@ impl Lab {
     /// Takes a step, and answers some request. False if there was none.
     pub fn advance(&mut self) -> bool {
         self.step();
-        let answer = self.rados.complete_one(&mut self.dice);
+        let answer = self.rados.complete_one(&mut self.rng);
         answer.map(|(id, answer)| self.store.answer(id, answer)).is_some()
     }
 
@@ -107,9 +107,9 @@ impl Lab {
         follower.step(self.now);
         let mut answers = Vec::new();
         while let Some(output) = follower.poll() {
-            let Output::Rados(id, ask) = output else { panic!("a follower says {output:?}") };
+            let Output::Rados(id, request) = output else { panic!("a follower says {output:?}") };
             let writes = self.rados.writes;
-            answers.push((id, self.rados.execute(ask)));
+            answers.push((id, self.rados.execute(request)));
             assert_eq!(self.rados.writes, writes, "a follower writes");
         }
         answers.into_iter().for_each(|(id, answer)| follower.answer(id, answer));
@@ -117,7 +117,7 @@ impl Lab {
 
     /// Kills the store, and starts another.
     pub fn replace(&mut self, successor: Store) -> Result<(), Failure> {
-        self.rados.crash(&mut self.dice);
+        self.rados.crash(&mut self.rng);
         self.store = successor;
         self.notices.clear();
         self.opened()

@@ -17,15 +17,15 @@ struct Run {
 
 impl Run {
     fn new(seed: u64) -> Run {
-        let mut dice = dice::Dice::stream(seed, 1);
+        let mut rng = rng::Rng::stream(seed, 1);
         let limits = Limits {
-            cache_bytes: *dice.pick(&[1, 40_000, 100_000, 1 << 30]),
-            events_per_segment: dice.range(2, 30),
-            max_segments: dice.range(1, 6) as usize,
-            split_size: *dice.pick(&[3, 8, 1000]),
-            preallocated_inos: dice.range(1, 10),
-            purge_ops: dice.range(1, 4) as usize,
-            keys_per_read: dice.range(2, 50),
+            cache_bytes: *rng.pick(&[1, 40_000, 100_000, 1 << 30]),
+            events_per_segment: rng.range(2, 30),
+            max_segments: rng.range(1, 6) as usize,
+            split_size: *rng.pick(&[3, 8, 1000]),
+            preallocated_inos: rng.range(1, 10),
+            purge_ops: rng.range(1, 4) as usize,
+            keys_per_read: rng.range(2, 50),
         };
         let lab = Lab::new(seed, limits);
         let follower = Store::follow(lab.config.clone());
@@ -35,27 +35,27 @@ impl Run {
     fn pick(&mut self, wanted: impl Fn(&File) -> bool) -> Option<Ino> {
         let inos: Vec<Ino> =
             self.model.head.iter().filter(|(_, file)| wanted(file)).map(|(ino, _)| *ino).collect();
-        (!inos.is_empty()).then(|| *self.lab.dice.pick(&inos))
+        (!inos.is_empty()).then(|| *self.lab.rng.pick(&inos))
     }
 
     /// A name that may exist. Half of them are in the oldest directory below the root, so that it splits.
-    fn place(&mut self) -> (Ino, String) {
+    fn pick_name(&mut self) -> (Ino, String) {
         let crowded = self.model.head.iter().filter(|(_, file)| file.is_dir).nth(1).map(|(ino, _)| *ino);
         let dir =
-            crowded.filter(|_| self.lab.dice.one_in(2)).or_else(|| self.pick(|file| file.is_dir)).unwrap();
-        (dir, format!("n_{}", self.lab.dice.below(40)))
+            crowded.filter(|_| self.lab.rng.one_in(2)).or_else(|| self.pick(|file| file.is_dir)).unwrap();
+        (dir, format!("n_{}", self.lab.rng.below(40)))
     }
 
     fn existing(&mut self) -> Option<(Ino, String, Ino)> {
         let names = self.model.names();
-        (!names.is_empty()).then(|| self.lab.dice.pick(&names).clone())
+        (!names.is_empty()).then(|| self.lab.rng.pick(&names).clone())
     }
 
     /// Makes one request, unless it would fail.
     fn request(&mut self) -> Option<()> {
-        let (dir, name) = self.place();
+        let (dir, name) = self.pick_name();
         let there = self.model.head[&dir].names.get(&name).copied();
-        match self.lab.dice.below(100) {
+        match self.lab.rng.below(100) {
             kind @ 0..40 if there.is_none() => {
                 let is_dir = kind < 6;
                 let ino = self.lab.create(dir, &name, if is_dir { FileType::Dir } else { FileType::File });
@@ -94,7 +94,7 @@ impl Run {
             }
             98.. => {
                 let ids = Vec::from_iter(self.model.snapshots.keys().copied());
-                let id = *ids.get(self.lab.dice.index(3))?;
+                let id = *ids.get(self.lab.rng.index(3))?;
                 self.lab.remove_snapshot(id);
                 self.model.snapshots.remove(&id);
             }
@@ -128,7 +128,7 @@ impl Run {
     fn change_inode(&mut self) -> Option<()> {
         let (_, _, ino) = self.existing()?;
         assert!(self.lab.read(|store| store.load_inode(ino)), "{ino} is not found by its number");
-        let (value, file) = (self.lab.dice.below(10_000_000), self.model.file(ino));
+        let (value, file) = (self.lab.rng.below(10_000_000), self.model.file(ino));
         let mut txn = self.lab.begin();
         if value.is_multiple_of(3) {
             file.xattr = Some(value.to_le_bytes().into());
@@ -150,7 +150,7 @@ impl Run {
         let durable = self.lab.store.durable();
         let mut successor = std::mem::replace(&mut self.follower, Store::follow(self.lab.config.clone()));
         successor.take_over();
-        if self.lab.dice.one_in(2) {
+        if self.lab.rng.one_in(2) {
             successor = Store::open(self.lab.config.clone());
         }
         self.lab.replace(successor).unwrap();
@@ -169,8 +169,8 @@ impl Run {
     fn run(&mut self, rounds: usize) {
         for _ in 0..rounds {
             self.request();
-            for _ in 0..self.lab.dice.below(8) {
-                match self.lab.dice.below(200) {
+            for _ in 0..self.lab.rng.below(8) {
+                match self.lab.rng.below(200) {
                     0..20 => self.lab.tick(),
                     20..40 => self.lab.store.flush(),
                     40..70 => self.lab.follow(&mut self.follower),

@@ -120,11 +120,12 @@ fn heads(pdus: &[Pdu]) -> Vec<[u8; 4]> {
 fn a_write_is_collected_in_bursts_and_acknowledged_only_when_it_is_stored() {
     let (mut t, mut i) = setup();
     let first = i.send(&mut t, write(1, 5), &[0; 512]).remove(0);
-    let asked = |r2t: &Pdu| [field::DATA_SN, field::OFFSET, field::DESIRED_LENGTH].map(|f| r2t.header.get(f));
-    assert_eq!(asked(&first), [0, 512, 1536]);
+    let requested =
+        |r2t: &Pdu| [field::DATA_SN, field::OFFSET, field::DESIRED_LENGTH].map(|f| r2t.header.get(f));
+    assert_eq!(requested(&first), [0, 512, 1536]);
     assert!(i.send(&mut t, data_out(&first, 0, 0), &[1; 512]).is_empty());
     let second = i.send(&mut t, data_out(&first, FINAL, 1), &[2; 1024]).remove(0);
-    assert_eq!(asked(&second), [1, 2048, 512]);
+    assert_eq!(requested(&second), [1, 2048, 512]);
     assert!(i.send(&mut t, data_out(&second, FINAL, 0), &[3; 512]).is_empty());
     let (id, io) = t.poll_io().unwrap();
     assert_eq!(io, Io::Write { offset: 0, data: [0, 1, 2, 2, 3].map(|b| [b; 512]).concat().into() });
@@ -152,13 +153,13 @@ fn a_read_is_cut_into_segments_and_bursts_with_its_residual_in_the_last() {
         (200, vec![(FINAL | 5, 200)], 1848),
         (0, vec![(FINAL | 4, 0)], 2048),
     ];
-    for (expected, wanted, residual) in cases {
+    for (expected, needed, residual) in cases {
         let (mut t, mut i) = setup();
         i.send(&mut t, transfer(0x40, 0x28, 1, 4, expected), &[]);
         let (id, _) = t.poll_io().unwrap();
         t.complete(id, Completion::Data(vec![7; 2048].into()));
         let pdus = i.take(&mut t);
-        assert_eq!(pdus.iter().map(|pdu| (pdu.header.flags(), pdu.data.len())).collect::<Vec<_>>(), wanted);
+        assert_eq!(pdus.iter().map(|pdu| (pdu.header.flags(), pdu.data.len())).collect::<Vec<_>>(), needed);
         assert_eq!(pdus.last().unwrap().header.get(field::RESIDUAL), residual);
     }
 }

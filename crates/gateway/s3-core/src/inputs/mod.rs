@@ -44,15 +44,15 @@ pub fn foreign_subresource<'a>(head: &'a Head, operation: &Operation) -> Option<
     }
 
     // Links to objects and health checks carry any words in their queries, to get past caches.
-    let takes_any_word = operation.level != Level::Bucket && operation.is_read();
+    let takes_any_parameter = operation.level != Level::Bucket && operation.is_read();
     let is_foreign = |name: &str, value: &str| {
         let is_selector =
             ABSENT_IN_S3.contains(&name) || OPERATIONS.iter().any(|other| other.selector == name);
-        let is_unknown_word =
+        let is_unknown_parameter =
             value.is_empty() && !is_known(PARAMETERS, name) && !name.to_ascii_lowercase().starts_with("x-");
         name != operation.selector
             && !name.is_empty()
-            && (is_selector || (is_unknown_word && !takes_any_word))
+            && (is_selector || (is_unknown_parameter && !takes_any_parameter))
     };
     head.parameters.iter().find(|(name, value)| is_foreign(name, value)).map(|(name, _)| name.as_str())
 }

@@ -35,18 +35,18 @@ pub fn check_name(name: &str) -> Result<()> {
 }
 
 /// False if the user has that bucket already, with the same ACL.
-pub async fn make(call: &Call, draft: Bucket) -> Result<bool> {
+pub async fn make(call: &Call, template: Bucket) -> Result<bool> {
     let owner = call.requester().id;
     check_name(&call.bucket_name)?;
-    let draft = Bucket { name: bucket_name(tenant_of(&owner), &call.bucket_name), owner, ..draft };
-    match call.store.create_bucket(draft.clone()).await {
+    let template = Bucket { name: bucket_name(tenant_of(&owner), &call.bucket_name), owner, ..template };
+    match call.store.create_bucket(template.clone()).await {
         Err(s3_store::Error::BucketExists) => {
             call.store.registry.refresh().await?;
             let is_same = |old: &Bucket| {
                 (&old.owner, &old.grants, old.lock.is_some())
-                    == (&draft.owner, &draft.grants, draft.lock.is_some())
+                    == (&template.owner, &template.grants, template.lock.is_some())
             };
-            let is_repeated = call.store.bucket(&draft.name).await.is_ok_and(|old| is_same(&old));
+            let is_repeated = call.store.bucket(&template.name).await.is_ok_and(|old| is_same(&old));
             if is_repeated { Ok(false) } else { Err(s3_store::Error::BucketExists.into()) }
         }
         other => Ok(other.map(|_| true)?),
@@ -55,7 +55,7 @@ pub async fn make(call: &Call, draft: Bucket) -> Result<bool> {
 
 pub async fn create(call: &mut Call) -> Result<Response> {
     let owner = call.requester();
-    let location = call.document.word("LocationConstraint").unwrap_or_default().to_owned();
+    let location = call.document.trimmed_text("LocationConstraint").unwrap_or_default().to_owned();
     if location.len() > REGION_BYTES_MAX {
         return Err(Error::new(
             Code::InvalidLocationConstraint,
@@ -68,7 +68,7 @@ pub async fn create(call: &mut Call) -> Result<Response> {
         .head
         .header("x-amz-bucket-object-lock-enabled")
         .is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let draft = Bucket {
+    let template = Bucket {
         location,
         grants: acl::from_headers(&call.store, &call.head, &owner, &owner).await?.flatten(),
         versioning: has_lock.then_some(true),
@@ -77,10 +77,10 @@ pub async fn create(call: &mut Call) -> Result<Response> {
         tags: super::tags::checked(tags, super::tags::OF_BUCKET_MAX)?,
         ..Bucket::default()
     };
-    if draft.ownership.as_deref() == Some(ENFORCED) {
-        settings::check_private(&draft)?;
+    if template.ownership.as_deref() == Some(ENFORCED) {
+        settings::check_private(&template)?;
     }
-    make(call, draft).await?;
+    make(call, template).await?;
     Ok(Response::empty(200).with("location", format!("/{}", call.bucket_name)))
 }
 

@@ -12,7 +12,7 @@ use crate::ops::write::{self, Intake};
 use crate::request::{check_key, decode, encode, hex};
 use crate::response::Response;
 use crate::xml::Xml;
-use s3_store::{Attributes, Content, Object, Part, Staged, Version, VersionId};
+use s3_store::{Attributes, Content, Object, Part, UncommittedContent, Version, VersionId};
 use std::ops::Range;
 
 pub const SOURCE: &str = "x-amz-copy-source";
@@ -123,17 +123,20 @@ pub async fn object(call: &mut Call) -> Result<Response> {
         attributes.headers.clone_from(&old.attributes.headers);
     }
     let had = old.attributes.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
-    let algorithm = Algorithm::wanted(&call.head)?.or(had);
+    let algorithm = Algorithm::requested(&call.head)?.or(had);
     let shared = match &source.object.content {
         _ if !source.is_stored_like(&attributes) || algorithm.map(|a| a.0) != had.map(|a| a.0) => None,
-        Content::Inline(bytes) => Some(Staged::inline(bytes.clone())),
+        Content::Inline(bytes) => Some(UncommittedContent::inline(bytes.clone())),
         Content::Parts(parts) => call.store.share(call.bucket(), &call.key, parts).await?,
     };
-    let (version, staged) = match shared {
-        Some(staged) => {
+    let (version, uncommitted) = match shared {
+        Some(uncommitted) => {
             call.store.admit(call.bucket(), 1, old.size).await?;
             let (encryption, checksum) = (old.attributes.encryption.clone(), old.attributes.checksum.clone());
-            (Version { attributes: Attributes { encryption, checksum, ..attributes }, ..old.clone() }, staged)
+            (
+                Version { attributes: Attributes { encryption, checksum, ..attributes }, ..old.clone() },
+                uncommitted,
+            )
         }
         None => {
             let (body, class) = (&mut source.download(call, 0..old.size), &attributes.class);
@@ -146,11 +149,11 @@ pub async fn object(call: &mut Call) -> Result<Response> {
                 algorithm,
                 number: None,
             };
-            let (staged, part) = write::take_in(call, intake).await?;
-            (write::version_of(part, attributes), staged)
+            let (uncommitted, part) = write::take_in(call, intake).await?;
+            (write::version_of(part, attributes), uncommitted)
         }
     };
-    let version = write::commit(call, version, staged).await?;
+    let version = write::commit(call, version, uncommitted).await?;
     let (mut xml, sum) = (Xml::new("CopyObjectResult"), version.attributes.checksum.as_ref());
     xml.put("ETag", quoted(&version.etag)).put("LastModified", clock::iso(version.modified));
     let response = write_checksum(&mut xml, sum, version.parts)
@@ -187,8 +190,10 @@ pub async fn part(call: &mut Call) -> Result<Response> {
         Some(same) => call.store.share(call.bucket(), &call.key, &[Part { number, ..same.clone() }]).await?,
         None => None,
     };
-    let staged = match shared {
-        Some(staged) => call.store.admit(call.bucket(), 0, range.end - range.start).await.map(|()| staged)?,
+    let uncommitted = match shared {
+        Some(uncommitted) => {
+            call.store.admit(call.bucket(), 0, range.end - range.start).await.map(|()| uncommitted)?
+        }
         None => {
             let (length, body) = (Some(range.end - range.start), &mut source.download(call, range));
             let intake = Intake {
@@ -203,7 +208,7 @@ pub async fn part(call: &mut Call) -> Result<Response> {
             write::take_in(call, intake).await?.0
         }
     };
-    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), staged).await?;
+    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), uncommitted).await?;
     let mut xml = Xml::new("CopyPartResult");
     xml.put("ETag", quoted(&hex(&part.md5))).put("LastModified", clock::iso(part.modified));
     Ok(with_encryption(

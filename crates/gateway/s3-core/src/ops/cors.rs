@@ -11,10 +11,10 @@ use s3_store::records::{Bucket, CorsRule};
 const RULES_MAX: usize = 100;
 const BYTES_MAX: usize = 64 << 10;
 const METHODS: [&str; 5] = ["GET", "PUT", "HEAD", "POST", "DELETE"];
-const ASKED_METHOD: &str = "access-control-request-method";
-const ASKED_HEADERS: &str = "access-control-request-headers";
+const REQUEST_METHOD: &str = "access-control-request-method";
+const REQUEST_HEADERS: &str = "access-control-request-headers";
 /// More headers than a request can have.
-const ASKED_HEADERS_MAX: usize = 100;
+const REQUEST_HEADERS_MAX: usize = 100;
 
 fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
@@ -26,16 +26,16 @@ fn matches(pattern: &str, text: &str) -> bool {
 /// The headers for a request from another origin; none unless a rule allows it.
 pub fn headers(bucket: &Bucket, request: &Request) -> Vec<(String, String)> {
     let Some(origin) = request.header("origin") else { return Vec::new() };
-    let (method, asked) = (
-        request.header(ASKED_METHOD).unwrap_or(&request.method),
-        request.header(ASKED_HEADERS).unwrap_or_default(),
+    let (method, requested) = (
+        request.header(REQUEST_METHOD).unwrap_or(&request.method),
+        request.header(REQUEST_HEADERS).unwrap_or_default(),
     );
-    let asked = asked.to_ascii_lowercase();
-    let names: Vec<&str> = asked.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
+    let requested = requested.to_ascii_lowercase();
+    let names: Vec<&str> = requested.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     let allows = |rule: &&CorsRule| {
         rule.origins.iter().any(|pattern| matches(pattern, origin))
             && rule.methods.iter().any(|allowed| allowed == method)
-            && names.len() <= ASKED_HEADERS_MAX
+            && names.len() <= REQUEST_HEADERS_MAX
             && names
                 .iter()
                 .all(|name| rule.headers.iter().any(|pattern| matches(&pattern.to_ascii_lowercase(), name)))
@@ -58,7 +58,7 @@ pub fn headers(bucket: &Bucket, request: &Request) -> Vec<(String, String)> {
 }
 
 pub async fn preflight(call: &mut Call) -> Result<Response> {
-    if call.head.header("origin").and(call.head.header(ASKED_METHOD)).is_none() {
+    if call.head.header("origin").and(call.head.header(REQUEST_METHOD)).is_none() {
         return Err(Error::bad_request("A preflight has Origin and Access-Control-Request-Method."));
     }
     let is_allowed = !headers(call.bucket(), &call.head).is_empty();

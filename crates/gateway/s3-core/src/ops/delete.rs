@@ -70,16 +70,21 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
         return Err(Error::malformed(format!("A deletion names 1 to {KEYS_MAX} objects.")));
     }
     let delete = async |(key, named): &(&String, &Element)| {
-        let id = parse_version(named.word("VersionId").filter(|id| !id.is_empty()))?;
-        one(call, key, id, condition(["ETag", "Size", "LastModifiedTime"].map(|name| named.word(name)))?)
-            .await
+        let id = parse_version(named.trimmed_text("VersionId").filter(|id| !id.is_empty()))?;
+        one(
+            call,
+            key,
+            id,
+            condition(["ETag", "Size", "LastModifiedTime"].map(|name| named.trimmed_text(name)))?,
+        )
+        .await
     };
     let results: Vec<_> = stream::iter(&named).map(delete).buffered(AT_ONCE).collect().await;
     let mut xml = Xml::new("DeleteResult");
     for ((key, named), result) in named.iter().zip(results).filter(|(_, result)| !is_quiet || result.is_err())
     {
         xml.nest(if result.is_ok() { "Deleted" } else { "Error" }, |xml| {
-            xml.put("Key", key).each("VersionId", named.word("VersionId"));
+            xml.put("Key", key).each("VersionId", named.trimmed_text("VersionId"));
             match &result {
                 Ok(Some(marker)) if marker.is_marker => {
                     xml.put("DeleteMarker", true).put("DeleteMarkerVersionId", marker.version_id())

@@ -29,7 +29,7 @@ fn days(parent: &Element, name: &'static str) -> Result<Option<u32>> {
 
 fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
     if let Some(transition) = rule.child("Transition").or(rule.child("NoncurrentVersionTransition")) {
-        transition.word("Date").map(date).transpose()?;
+        transition.trimmed_text("Date").map(date).transpose()?;
         return Err(Error::not_implemented("A transition to another storage class"));
     }
     let none = Element::default();
@@ -55,8 +55,8 @@ fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
         ))
     };
     let parsed = LifecycleRule {
-        id: rule.word("ID").filter(|id| !id.is_empty()).map_or(fallback_id, str::to_owned),
-        is_enabled: match rule.word("Status") {
+        id: rule.trimmed_text("ID").filter(|id| !id.is_empty()).map_or(fallback_id, str::to_owned),
+        is_enabled: match rule.trimmed_text("Status") {
             Some(status @ ("Enabled" | "Disabled")) => status == "Enabled",
             _ => return Err(Error::malformed("Status is Enabled or Disabled.")),
         },
@@ -66,7 +66,7 @@ fn parse(rule: &Element, fallback_id: String) -> Result<LifecycleRule> {
         larger_than: filter.value(LARGER)?,
         smaller_than: filter.value(SMALLER)?,
         days: days(expiration, "Days")?,
-        date: expiration.word("Date").map(date).transpose()?,
+        date: expiration.trimmed_text("Date").map(date).transpose()?,
         removes_markers: expiration.flag("ExpiredObjectDeleteMarker")?,
         noncurrent_days: days(noncurrent, "NoncurrentDays")?,
         noncurrent_kept: noncurrent.value("NewerNoncurrentVersions")?,

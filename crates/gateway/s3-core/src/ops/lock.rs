@@ -54,7 +54,7 @@ pub fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
     for (_, action) in
         [(retention.is_some(), "PutObjectRetention"), (legal_hold.is_some(), "PutObjectLegalHold")]
             .iter()
-            .filter(|asked| asked.0)
+            .filter(|requested| requested.0)
     {
         enabled(call.bucket())?;
         call.check(call.subject(), action, Right::Owner)?;
@@ -84,7 +84,7 @@ pub async fn get_default(call: &mut Call) -> Result<Response> {
 
 pub async fn put_default(call: &mut Call) -> Result<Response> {
     let mut lock = ObjectLock::default();
-    if call.document.word("ObjectLockEnabled") != Some("Enabled") {
+    if call.document.trimmed_text("ObjectLockEnabled") != Some("Enabled") {
         return Err(Error::malformed("ObjectLockEnabled is Enabled."));
     } else if let Some(rule) = call.document.child("Rule") {
         let default = rule.need("DefaultRetention")?;
@@ -132,7 +132,8 @@ pub async fn get_retention(call: &mut Call) -> Result<Response> {
 /// The store refuses a retention that would weaken the present one.
 pub async fn put_retention(call: &mut Call) -> Result<Response> {
     enabled(call.bucket())?;
-    let new = retention(call, call.document.word("Mode"), call.document.word("RetainUntilDate"))?;
+    let new =
+        retention(call, call.document.trimmed_text("Mode"), call.document.trimmed_text("RetainUntilDate"))?;
     let change = |attributes: &mut Attributes| {
         attributes.retention.clone_from(&new);
         Ok(())

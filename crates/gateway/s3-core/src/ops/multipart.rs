@@ -94,13 +94,13 @@ pub async fn create(call: &mut Call) -> Result<Response> {
     let (mut attributes, _) = write::attributes(call).await?;
     let of_type = call.head.header("x-amz-checksum-type");
     attributes.checksum =
-        Algorithm::wanted(&call.head)?.map(|algorithm| algorithm.for_upload(of_type)).transpose()?;
+        Algorithm::requested(&call.head)?.map(|algorithm| algorithm.for_upload(of_type)).transpose()?;
     if of_type.is_some() && attributes.checksum.is_none() {
         return Err(Error::bad_request("x-amz-checksum-type needs x-amz-checksum-algorithm."));
     }
 
     // The object counts at its completion.
-    call.store.check_room(call.bucket(), 1, 0).await?;
+    call.store.check_quota(call.bucket(), 1, 0).await?;
     let upload = call.store.create_upload(call.bucket(), &call.key, call.requester(), attributes).await?;
     let (mut xml, sum) = (Xml::new("InitiateMultipartUploadResult"), upload.attributes.checksum.as_ref());
     let response = Response::from(
@@ -118,7 +118,7 @@ pub async fn put_part(call: &mut Call) -> Result<Response> {
     let key = DataKey::open(upload.attributes.encryption.as_ref(), &call.master, &call.head, SSE)?;
     let of_upload =
         upload.attributes.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
-    let algorithm = match (Algorithm::wanted(&call.head)?, of_upload) {
+    let algorithm = match (Algorithm::requested(&call.head)?, of_upload) {
         (Some(sent), Some(wanted)) if sent.0 != wanted.0 => {
             return Err(Error::bad_request(format!("The upload's checksum is {}.", wanted.0)));
         }
@@ -134,8 +134,8 @@ pub async fn put_part(call: &mut Call) -> Result<Response> {
         algorithm,
         number: Some(number),
     };
-    let (staged, _) = write::take_in(call, intake).await?;
-    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), staged).await?;
+    let (uncommitted, _) = write::take_in(call, intake).await?;
+    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), uncommitted).await?;
     let response =
         with_checksum(Response::empty(200).with("etag", quoted(&hex(&part.md5))), part.checksum.as_ref(), 0);
     Ok(with_encryption(response, &call.head, &upload.attributes))
@@ -188,7 +188,7 @@ fn named_parts(document: &Element, uploaded: &[Part]) -> Result<Vec<Part>> {
                     sent.name[8..] == sum.algorithm && sent.text.trim() == checksum::text(sum, 0)
                 })
             };
-            named.word("ETag").is_some_and(|etag| etag.trim_matches('"') == hex(&part.md5))
+            named.trimmed_text("ETag").is_some_and(|etag| etag.trim_matches('"') == hex(&part.md5))
                 && named
                     .children
                     .iter()
@@ -245,7 +245,7 @@ pub async fn complete(call: &mut Call) -> Result<Response> {
     let assemble = |Upload { mut attributes, .. }: Upload, parts: &mut Vec<Part>| {
         *parts = named_parts(&call.document, parts)?;
         let (size, count) = (parts.iter().map(|part| part.size).sum(), parts.len() as u32);
-        if head.header_number("x-amz-mp-object-size")?.is_some_and(|said: u64| said != size) {
+        if head.header_number("x-amz-mp-object-size")?.is_some_and(|declared: u64| declared != size) {
             return Err(Error::bad_request(format!("The parts have {size} bytes.")));
         }
         let implied =
@@ -253,9 +253,9 @@ pub async fn complete(call: &mut Call) -> Result<Response> {
         let wanted = attributes.checksum.take().map_or(implied, |of_upload| Ok(Some(of_upload)))?;
         attributes.checksum = wanted.and_then(|wanted| checksum::combine(&wanted, parts));
         if let Some(algorithm) = sent {
-            let said = head.header(&checksum::header_name(algorithm.0)).unwrap_or_default();
+            let declared = head.header(&checksum::header_name(algorithm.0)).unwrap_or_default();
             let own = attributes.checksum.as_ref().map(|sum| checksum::text(sum, count));
-            own.filter(|own| own == said || own.split('-').next() == Some(said))
+            own.filter(|own| own == declared || own.split('-').next() == Some(declared))
                 .ok_or_else(|| bad_digest(algorithm.0))?;
         }
         attributes.retention =

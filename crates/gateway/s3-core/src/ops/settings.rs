@@ -61,7 +61,7 @@ pub async fn get_versioning(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn put_versioning(call: &mut Call) -> Result<Response> {
-    let is_enabled = match (call.document.word("Status"), call.document.word("MfaDelete")) {
+    let is_enabled = match (call.document.trimmed_text("Status"), call.document.trimmed_text("MfaDelete")) {
         (_, Some("Enabled")) => return Err(Error::not_implemented("MFA delete")),
         (_, Some(other)) if !["", "Disabled"].contains(&other) => {
             return Err(Error::malformed("MfaDelete is Enabled or Disabled."));
@@ -239,8 +239,8 @@ pub async fn get_encryption(call: &mut Call) -> Result<Response> {
 
 pub async fn put_encryption(call: &mut Call) -> Result<Response> {
     let default = call.document.need("Rule")?.need(BY_DEFAULT)?;
-    match default.word("SSEAlgorithm") {
-        Some("AES256") if default.word("KMSMasterKeyID").is_some_and(|id| !id.is_empty()) => {
+    match default.trimmed_text("SSEAlgorithm") {
+        Some("AES256") if default.trimmed_text("KMSMasterKeyID").is_some_and(|id| !id.is_empty()) => {
             Err(Error::invalid("AES256 takes no KMSMasterKeyID."))
         }
         Some("AES256") => set(call, 200, &|bucket| bucket.is_encrypted = true).await,

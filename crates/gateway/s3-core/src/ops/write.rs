@@ -2,7 +2,7 @@
 //!
 //! [`put`] has three steps: [`attributes`] reads the headers, [`take_in`] streams the body into the cluster,
 //! and [`commit`] makes it the key's latest version. No reader sees the data before the commit. If the
-//! request fails or is dropped earlier, the [`Staged`] data becomes garbage.
+//! request fails or is dropped earlier, the [`UncommittedContent`] data becomes garbage.
 
 use crate::acl;
 use crate::call::{Call, Guarded, Right, Subject, acls_disabled};
@@ -19,7 +19,7 @@ use crate::response::Response;
 use crate::xml::Xml;
 use bytes::Bytes;
 use s3_store::records::{Bucket, ENFORCED, STANDARD};
-use s3_store::{Attributes, Condition, Grant, Owner, Part, Staged, Version};
+use s3_store::{Attributes, Condition, Grant, Owner, Part, UncommittedContent, Version};
 use std::rc::Rc;
 
 /// The most that one request may write.
@@ -183,7 +183,7 @@ pub fn take_body(call: &mut Call) -> Result<Payload> {
 }
 
 /// Streams a body into the cluster, encrypted if there is a key, and verifies its digests.
-pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> {
+pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(UncommittedContent, Part)> {
     let Intake { body, length, is_requests, class, key, algorithm, number } = intake;
     let is_part = number.is_some();
     let new_objects = if is_part { 0 } else { 1 };
@@ -191,7 +191,7 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> 
     if length.is_some_and(|length| length > BODY_BYTES_MAX) {
         return Err(too_large());
     }
-    call.store.check_room(call.bucket(), new_objects, length.unwrap_or(0)).await?;
+    call.store.check_quota(call.bucket(), new_objects, length.unwrap_or(0)).await?;
 
     // All parts of an upload have one data key, and each counts its blocks from zero. The salt gives each
     // part a key of its own, so that no nonce is used twice under one key.
@@ -217,7 +217,7 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> 
             return Err(too_large());
         }
         if length.is_none() {
-            call.store.check_room(call.bucket(), new_objects, size).await?;
+            call.store.check_quota(call.bucket(), new_objects, size).await?;
         }
 
         digester.update(&piece);
@@ -250,17 +250,17 @@ pub async fn take_in(call: &Call, intake: Intake<'_>) -> Result<(Staged, Part)> 
     call.store.admit(call.bucket(), new_objects, size).await?;
 
     if let Some(key) = key {
-        md5 = key.veil(md5);
+        md5 = key.mask_etag(md5);
     }
     let part = Part { number: number.unwrap_or(1), size, md5, checksum, salt, ..Part::default() };
-    let staged =
+    let uncommitted =
         if is_part { writer.finish_part(part.clone()).await? } else { writer.finish(part.clone()).await? };
-    Ok((staged, part))
+    Ok((uncommitted, part))
 }
 
 /// The bucket as it counts for a commit. Its settings, rights or owner may have changed during a long upload.
-async fn bucket_now(call: &Call, staged: &Staged) -> Result<Rc<Bucket>> {
-    if !staged.is_large() && !call.is_stale() {
+async fn bucket_now(call: &Call, uncommitted: &UncommittedContent) -> Result<Rc<Bucket>> {
+    if !uncommitted.is_large() && !call.is_stale() {
         return Ok(call.bucket().clone());
     }
 
@@ -274,13 +274,13 @@ async fn bucket_now(call: &Call, staged: &Staged) -> Result<Rc<Bucket>> {
 }
 
 /// Makes staged data the latest version of the call's key.
-pub async fn commit(call: &Call, mut version: Version, staged: Staged) -> Result<Version> {
-    let bucket = bucket_now(call, &staged).await?;
+pub async fn commit(call: &Call, mut version: Version, uncommitted: UncommittedContent) -> Result<Version> {
+    let bucket = bucket_now(call, &uncommitted).await?;
     if version.attributes.retention.is_none() {
         version.attributes.retention = lock::by_default(&bucket, call.store.now());
     }
 
-    Ok(call.store.put(&bucket, &call.key, version, staged, &condition(call)).await?)
+    Ok(call.store.put(&bucket, &call.key, version, uncommitted, &condition(call)).await?)
 }
 
 pub fn version_of(part: Part, attributes: Attributes) -> Version {
@@ -303,7 +303,7 @@ pub fn announce(call: &Call, response: Response, version: &Version) -> Response 
 pub async fn put(call: &mut Call) -> Result<Response> {
     let mut body = take_body(call)?;
     let (attributes, key) = attributes(call).await?;
-    let algorithm = Algorithm::wanted(&call.head)?;
+    let algorithm = Algorithm::requested(&call.head)?;
 
     let intake = Intake {
         length: body.length,
@@ -314,9 +314,9 @@ pub async fn put(call: &mut Call) -> Result<Response> {
         algorithm,
         number: None,
     };
-    let (staged, part) = take_in(call, intake).await?;
+    let (uncommitted, part) = take_in(call, intake).await?;
 
-    let version = commit(call, version_of(part, attributes), staged).await?;
+    let version = commit(call, version_of(part, attributes), uncommitted).await?;
 
     let checksum = version.attributes.checksum.as_ref();
     let response = Response::empty(200).with("etag", quoted(&version.etag));

@@ -4,7 +4,7 @@
 //! pass through here: one that an earlier release has accepted stays in force as far as it can.
 
 use super::{
-    ACCOUNT_ACTIONS, BUCKET_ACTIONS, Budget, Condition, OBJECT_ACTIONS, Policy, Question, Statement,
+    ACCOUNT_ACTIONS, BUCKET_ACTIONS, Budget, Condition, OBJECT_ACTIONS, Policy, PolicyRequest, Statement,
 };
 use super::{bad, network, wildcard};
 use crate::error::Result;
@@ -196,7 +196,7 @@ impl Condition {
     fn needs_value(&self) -> bool {
         let budget = Budget::default();
         let values = |_: &str| Vec::new();
-        !self.holds(&Question {
+        !self.holds(&PolicyRequest {
             user: None,
             member: None,
             action: "",

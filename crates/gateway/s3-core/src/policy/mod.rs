@@ -83,7 +83,7 @@ pub fn wildcard(pattern: &str, text: &str) -> bool {
 }
 
 /// What a request wants.
-pub struct Question<'a> {
+pub struct PolicyRequest<'a> {
     /// `None` is anonymous.
     pub user: Option<&'a User>,
     /// The id of the cloud's user, if `user` is a project.
@@ -97,7 +97,7 @@ pub struct Question<'a> {
     pub budget: &'a Budget,
 }
 
-impl Question<'_> {
+impl PolicyRequest<'_> {
     /// Whether a principal is `arn:aws:iam::PROJECT:user/MEMBER` of the request.
     fn is_member(&self, named: &str) -> bool {
         let (Some(project), Some(member)) = (self.user, self.member) else { return false };
@@ -263,16 +263,16 @@ impl Condition {
         Ok(Condition { key, test, is_negated, is_null: name == "Null", is_optional, needs_all, values })
     }
 
-    fn holds(&self, question: &Question<'_>) -> bool {
-        let mut found = if question.budget.is_spent() { Vec::new() } else { (question.values)(&self.key) };
+    fn holds(&self, request: &PolicyRequest<'_>) -> bool {
+        let mut found = if request.budget.is_spent() { Vec::new() } else { (request.values)(&self.key) };
         if self.is_null {
             found = vec![found.is_empty().to_string()];
         }
-        let wanted: Vec<String> = self.values.iter().filter_map(|value| question.fill(value)).collect();
+        let wanted: Vec<String> = self.values.iter().filter_map(|value| request.fill(value)).collect();
         let passes = |found: &String| {
             // Other tests than patterns read the whole text, too.
             let is_affordable =
-                |wanted| question.budget.affords(wanted, found) && question.budget.affords("*?", found);
+                |wanted| request.budget.affords(wanted, found) && request.budget.affords("*?", found);
             wanted.iter().any(|wanted| is_affordable(wanted) && (self.test)(found, wanted) == Some(true))
                 != self.is_negated
         };
@@ -342,22 +342,21 @@ impl Statement {
     }
 
     /// Whether it is about the request's principal, action and resource.
-    fn selects(&self, question: &Question<'_>, action: &str) -> bool {
+    fn selects(&self, request: &PolicyRequest<'_>, action: &str) -> bool {
         // Only a stored denial can name a project's member. In a new one, a wrong id would go unnoticed.
         let may_name_member = !self.allows && !self.principals.is_inverted;
         self.principals
-            .has(|named| is_principal(named, question.user) || (may_name_member && question.is_member(named)))
+            .has(|named| is_principal(named, request.user) || (may_name_member && request.is_member(named)))
             && self.actions.has(|pattern| wildcard(pattern, action))
             && self.resources.has(|pattern| {
-                question.fill(pattern).is_some_and(|pattern| {
-                    question.budget.affords(&pattern, question.resource)
-                        && wildcard(&pattern, question.resource)
+                request.fill(pattern).is_some_and(|pattern| {
+                    request.budget.affords(&pattern, request.resource) && wildcard(&pattern, request.resource)
                 })
             })
     }
 
-    fn applies(&self, question: &Question<'_>, action: &str) -> bool {
-        self.selects(question, action) && self.conditions.iter().all(|condition| condition.holds(question))
+    fn applies(&self, request: &PolicyRequest<'_>, action: &str) -> bool {
+        self.selects(request, action) && self.conditions.iter().all(|condition| condition.holds(request))
     }
 }
 
@@ -390,9 +389,9 @@ impl Policy {
     }
 
     /// Whether it allows the request under some conditions, which need not hold.
-    pub fn could_allow(&self, question: &Question<'_>) -> bool {
-        let action = question.action.to_ascii_lowercase();
-        let selected = || self.0.iter().filter(|statement| statement.selects(question, &action));
+    pub fn could_allow(&self, request: &PolicyRequest<'_>) -> bool {
+        let action = request.action.to_ascii_lowercase();
+        let selected = || self.0.iter().filter(|statement| statement.selects(request, &action));
 
         let is_always_denied =
             selected().any(|statement| !statement.allows && statement.conditions.is_empty());
@@ -414,11 +413,11 @@ impl Policy {
     }
 
     /// `None` if it says nothing. A denial wins, and so does the end of the budget.
-    pub fn allows(&self, question: &Question<'_>) -> Option<bool> {
-        let action = question.action.to_ascii_lowercase();
-        let applying = self.0.iter().filter(|statement| statement.applies(question, &action));
+    pub fn allows(&self, request: &PolicyRequest<'_>) -> Option<bool> {
+        let action = request.action.to_ascii_lowercase();
+        let applying = self.0.iter().filter(|statement| statement.applies(request, &action));
         let verdict = applying.map(|statement| statement.allows).min();
-        if question.budget.is_spent() { Some(false) } else { verdict }
+        if request.budget.is_spent() { Some(false) } else { verdict }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -448,7 +447,7 @@ mod tests {
     fn allows(more: Value, user: &str, resource: &str) -> bool {
         let user = User { id: user.into(), ..User::default() };
         let values = |key: &str| Vec::from_iter((key == "aws:sourceip").then(|| "10.1.2.3".to_owned()));
-        let question = Question {
+        let request = PolicyRequest {
             user: Some(&user).filter(|user| !user.id.is_empty()),
             member: None,
             action: "GetObject",
@@ -456,7 +455,7 @@ mod tests {
             values: &values,
             budget: &Budget::default(),
         };
-        policy(more).unwrap().allows(&question) == Some(true)
+        policy(more).unwrap().allows(&request) == Some(true)
     }
 
     #[test]

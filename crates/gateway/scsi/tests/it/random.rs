@@ -1,7 +1,7 @@
 //! Seeded runs: contending writers against a model, and damaged commands.
 
 use crate::rig::{Answer, Rig, cdb16, unmap, write};
-use dice::Dice;
+use rng::Rng;
 use scsi::Output;
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[test]
 fn contending_writers_are_serialized() {
     for seed in 0..20 {
-        let (mut rng, mut rig) = (Dice::new(seed), Rig::new());
+        let (mut rng, mut rig) = (Rng::new(seed), Rig::new());
         let nexuses = ["a", "b", "c"].map(|port| rig.login(port));
         // Each block is one byte, repeated.
         let (mut model, mut expected) = ([0_u8; 24], BTreeMap::new());
@@ -66,13 +66,13 @@ fn damaged_commands_are_all_answered() {
     let samples = scsi::fuzz::command_samples();
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..1000 {
-        let mut rng = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         let mut input = Vec::new();
         for _ in 0..20 {
             let mut sample = rng.pick(&samples).clone();
             for _ in 0..rng.below(4) {
                 let at = if rng.percent(50) { rng.index(2) } else { rng.index(18) };
-                sample[at] = rng.roll() as u8;
+                sample[at] = rng.next_u64() as u8;
             }
             input.extend(sample);
         }

@@ -39,7 +39,7 @@ fn attach_far(w: &mut World, server: &str) -> String {
 
 fn hosts_with_a_key(w: &World) -> Vec<usize> {
     let has_key =
-        |n: &usize| w.hosts[*n].wanted.servers.iter().flat_map(Server::disk_sources).next().is_some();
+        |n: &usize| w.hosts[*n].desired.servers.iter().flat_map(Server::disk_sources).next().is_some();
     (0..w.hosts.len()).filter(has_key).collect()
 }
 

@@ -8,7 +8,7 @@
 use crate::servers::id_of;
 use crate::world::World;
 use agent_core::{Contact, Isolation};
-use host_state::{Told, Wanted};
+use host_state::{AgentReport, DesiredHostState};
 use hostnet_core::balancer::{Balancer, Report};
 use http_core::Method::{Delete, Get, Post, Put};
 use serde_json::{Value, json};
@@ -67,12 +67,12 @@ impl Namespaces {
         self.contact = self.isolation.contact();
     }
 
-    pub fn admit(&mut self, now: Duration, wanted: &Wanted) -> bool {
-        !self.is_in_use || self.isolation.admit(now, self.contact, wanted)
+    pub fn admit(&mut self, now: Duration, desired: &DesiredHostState) -> bool {
+        !self.is_in_use || self.isolation.admit(now, self.contact, desired)
     }
 
     /// Probes when that is due. Gives the state of a host that finds itself cut off.
-    fn watch(&mut self, now: Duration, is_cut: bool, reachable: &[IpAddr]) -> Option<Wanted> {
+    fn watch(&mut self, now: Duration, is_cut: bool, reachable: &[IpAddr]) -> Option<DesiredHostState> {
         if self.probes.is_none() && self.isolation.probe_at() <= now {
             let peers =
                 self.isolation.peers().iter().map(|peer| !is_cut && reachable.contains(peer)).collect();
@@ -86,8 +86,8 @@ impl Namespaces {
         self.coming.is_some()
     }
 
-    pub fn acknowledge(&mut self, told: &Told) {
-        self.news.retain(|id, report| told.balancers.get(id) != Some(report));
+    pub fn acknowledge(&mut self, agent_report: &AgentReport) {
+        self.news.retain(|id, report| agent_report.balancers.get(id) != Some(report));
     }
 
     fn apply(&mut self, balancers: &[Balancer]) {
@@ -126,7 +126,7 @@ impl World {
                 own.apply(&closed.network.balancers);
                 own.isolation.closed();
                 host.waits = None;
-                host.wanted.version.clear();
+                host.desired.version.clear();
             }
             if !host.has_power {
                 own.held.clear();
@@ -153,8 +153,8 @@ impl World {
     pub fn balancer_deed(&mut self, network: &str, number: u8) {
         let all = self.balancers();
         let path =
-            all.get(self.dice.index(all.len())).map(|b| format!("{BALANCERS}/{}", b["id"].as_str().unwrap()));
-        match (self.dice.below(8), path) {
+            all.get(self.rng.index(all.len())).map(|b| format!("{BALANCERS}/{}", b["id"].as_str().unwrap()));
+        match (self.rng.below(8), path) {
             (0..=2, Some(path)) => drop(self.ok(Put, &format!("{path}/failover"), Value::Null)),
             (3, Some(path)) => {
                 drop(self.ok(Put, &path, json!({"loadbalancer": {"name": number.to_string()}})))
@@ -163,7 +163,7 @@ impl World {
             _ if all.len() < 4 => {
                 let new =
                     json!({"vip_network_id": network, "vip_address": format!("10.1.0.{}", 100 + number % 5)});
-                let status = self.ask(Post, BALANCERS, json!({"loadbalancer": new})).status;
+                let status = self.api_request(Post, BALANCERS, json!({"loadbalancer": new})).status;
                 assert!(matches!(status, 201 | 409), "{status}");
             }
             _ => {}
@@ -193,7 +193,7 @@ impl World {
 
 #[test]
 fn a_balancer_is_in_error_without_a_host_and_leaves_one_that_fails() {
-    let mut w = World::new(1, 2, libvirt_core::Temper::GOOD);
+    let mut w = World::new(1, 2, libvirt_core::FaultProfile::GOOD);
     let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
     w.ok(
         Post,
@@ -216,7 +216,7 @@ fn a_balancer_is_in_error_without_a_host_and_leaves_one_that_fails() {
 
 /// Two hosts that are up, and a network.
 fn world_with_network() -> (World, String) {
-    let mut w = World::new(1, 2, libvirt_core::Temper::GOOD);
+    let mut w = World::new(1, 2, libvirt_core::FaultProfile::GOOD);
     w.use_balancers();
     let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
     let subnet = json!({"network_id": network, "ip_version": 4, "cidr": "10.1.0.0/24"});
@@ -262,10 +262,10 @@ fn a_deleted_balancers_address_is_taken_until_its_host_confirms_or_is_forced_dow
         w.kill_agent(0);
         w.ok(Delete, &format!("{BALANCERS}/{id}"), Value::Null);
         w.run(5 * 30);
-        assert_eq!(w.ask(Post, BALANCERS, new.clone()).status, 409);
+        assert_eq!(w.api_request(Post, BALANCERS, new.clone()).status, 409);
 
         ending(&mut w, 0);
         w.run(5 * 10);
-        assert_eq!(w.ask(Post, BALANCERS, new).status, 201);
+        assert_eq!(w.api_request(Post, BALANCERS, new).status, 201);
     }
 }

@@ -56,7 +56,7 @@ fn add_router(w: &mut World) {
 
 /// The hosts that were last told to run a router.
 fn router_hosts(w: &World) -> Vec<usize> {
-    (0..w.hosts.len()).filter(|n| !w.hosts[*n].wanted.network.routers.is_empty()).collect()
+    (0..w.hosts.len()).filter(|n| !w.hosts[*n].desired.network.routers.is_empty()).collect()
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_host_is_fenced_and_its_servers_restart_and_it_returns() {
     assert_eq!((copies(&w, &stopped), host_of(&mut w, &exempt)), (vec![(0, Off), (1, Off)], json!("node-0")));
     let migration = last(&mut w, &running);
     assert_eq!([&migration["migration_type"], &migration["status"]], ["evacuation", "done"]);
-    let plan = &w.hosts[1].wanted.network;
+    let plan = &w.hosts[1].desired.network;
     assert_eq!(
         (plan.routers.len(), &plan.hosts[..], plan.networks[0].remote.len()),
         (1, &[address(1)][..], 0)
@@ -84,7 +84,7 @@ fn a_host_is_fenced_and_its_servers_restart_and_it_returns() {
 
     mend(&mut w, 0);
     until(&mut w, |w| w.domains(0).is_empty());
-    assert_eq!(w.hosts[0].wanted.network, Default::default());
+    assert_eq!(w.hosts[0].desired.network, Default::default());
     assert!((130..150).contains(&time(&mut w, |w| w.fences.blocklist.is_empty())));
     until(&mut w, runs_on(&exempt, 0));
     assert_eq!((copies(&w, &running), router_hosts(&w)), (vec![(1, Running)], vec![1]));

@@ -1,8 +1,8 @@
 //! The hosts' Ceph addresses, and the blocklist, as the [`World`] has them.
 
 use crate::world::World;
-use cloud_core::compute::FenceOrder;
-use cloud_core::jobs::Outcome;
+use cloud_core::compute::FenceJob;
+use cloud_core::jobs::JobOutcome;
 use http_core::Method::Post;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -55,23 +55,23 @@ impl World {
         self.hosts[n].address_report == AddressReport::Answered
     }
 
-    pub fn fence(&mut self, order: &FenceOrder) -> Outcome {
-        match order {
-            FenceOrder::Probe { addresses, spare_if_alive } => {
+    pub fn fence(&mut self, job: &FenceJob) -> JobOutcome {
+        match job {
+            FenceJob::Probe { addresses, spare_if_alive } => {
                 let mut hosts = self.hosts.iter().filter(|h| addresses.contains(&h.address));
                 if *spare_if_alive && hosts.any(|h| h.has_power && h.cut_until <= self.now) {
-                    return Outcome::Failed { why: "its machine answers".into(), again: false };
+                    return JobOutcome::Failed { why: "its machine answers".into(), again: false };
                 }
             }
-            FenceOrder::Raise(Some(_), _) | FenceOrder::Lift(Some(_), _) if self.fences.is_other_silent => {
-                return Outcome::Failed { why: "it does not answer".into(), again: true };
+            FenceJob::Raise(Some(_), _) | FenceJob::Lift(Some(_), _) if self.fences.is_other_silent => {
+                return JobOutcome::Failed { why: "it does not answer".into(), again: true };
             }
-            FenceOrder::Raise(Some(_), addresses) => self.fences.other_blocklist.extend(addresses),
-            FenceOrder::Lift(Some(_), addresses) => {
+            FenceJob::Raise(Some(_), addresses) => self.fences.other_blocklist.extend(addresses),
+            FenceJob::Lift(Some(_), addresses) => {
                 self.fences.other_blocklist.retain(|a| !addresses.contains(a))
             }
-            FenceOrder::Raise(None, addresses) => self.fences.blocklist.extend(addresses),
-            FenceOrder::Lift(None, addresses) => {
+            FenceJob::Raise(None, addresses) => self.fences.blocklist.extend(addresses),
+            FenceJob::Lift(None, addresses) => {
                 for host in self.hosts.iter().filter(|h| addresses.contains(&h.address)) {
                     let is_listed = self.fences.blocklist.contains(&host.address);
                     let is_clean = !is_listed || host.fake.writers().is_empty();
@@ -80,6 +80,6 @@ impl World {
                 self.fences.blocklist.retain(|address| !addresses.contains(address));
             }
         }
-        Outcome::Done
+        JobOutcome::Done
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::world::World;
 use http_core::Method;
-use libvirt_core::Temper;
+use libvirt_core::FaultProfile;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -150,7 +150,7 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
 
 #[test]
 fn answers_have_the_form_of_stocks() {
-    let mut w = World::new(1, 1, Temper::GOOD);
+    let mut w = World::new(1, 1, FaultProfile::GOOD);
     w.run(30);
     let project = w.ok(Method::Get, "/identity/v3/projects?name=admin", Value::Null);
     let fixed = [

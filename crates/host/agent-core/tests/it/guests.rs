@@ -116,7 +116,7 @@ fn saved_memory_is_restored_only_by_a_resume_and_only_the_cloud_lets_it_run() {
 
     perform(&mut w, &id, json!({"suspend": null}), "SUSPENDED");
     act(&mut w, &id, "93", json!({"resume": null}));
-    until(&mut w, |w| w.hosts[0].wanted.servers[0].power == host_state::Power::Paused);
+    until(&mut w, |w| w.hosts[0].desired.servers[0].power == host_state::Power::Paused);
     crate::evacuations::cut(&mut w, 0);
     wait(&mut w, 5);
     assert_eq!(copies(&w, &id), [(0, Paused)]);
@@ -147,7 +147,7 @@ fn volumes_of_a_suspended_guest_come_and_go_when_it_resumes() {
 
 #[test]
 fn at_format_level_1_a_suspended_guest_is_paused_and_shelving_makes_no_image() {
-    let mut w = World::new(5, 1, libvirt_core::Temper::GOOD);
+    let mut w = World::new(5, 1, libvirt_core::FaultProfile::GOOD);
     w.go_back_to_level_1();
     crate::servers::flavors(&mut w);
     w.run(10);
@@ -266,7 +266,7 @@ fn the_passphrase_of_a_volume_follows_its_guest_from_host_to_host() {
     let (id, volume) =
         (boot(&mut w, &network, "small"), new_volume(&mut w, json!({"size": 1, "volume_type": luks})));
     let has_passphrase = |w: &World, host: usize| {
-        w.hosts[host].wanted.servers.iter().flat_map(|s| &s.disks).any(|d| d.passphrase.is_some())
+        w.hosts[host].desired.servers.iter().flat_map(|s| &s.disks).any(|d| d.passphrase.is_some())
     };
     attach(&mut w, &id, &volume);
     await_volume(&mut w, &volume, "in-use");

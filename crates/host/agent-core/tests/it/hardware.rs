@@ -4,13 +4,13 @@ use crate::servers::{flavors, settle, status};
 use crate::world::World;
 use http_core::Answer;
 use http_core::Method::{Delete, Get, Post};
-use libvirt_core::Temper;
+use libvirt_core::FaultProfile;
 use serde_json::{Value, json};
 
 const SERVERS: &str = "/compute/v2.1/servers";
 
 fn world() -> World {
-    let mut w = World::new(1, 1, Temper::GOOD);
+    let mut w = World::new(1, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(10);
     w
@@ -56,7 +56,7 @@ fn image(w: &mut World, properties: Value) -> String {
 
 fn request(w: &mut World, mut server: Value) -> Answer {
     (server["name"], server["flavorRef"], server["networks"]) = ("s".into(), "small".into(), "none".into());
-    w.ask(Post, SERVERS, json!({"server": server}))
+    w.api_request(Post, SERVERS, json!({"server": server}))
 }
 
 fn server(w: &mut World, fields: Value) -> String {
@@ -90,13 +90,13 @@ fn xml(w: &World, id: &str) -> String {
 
 /// Each disk as `target:bus`, with `:cdrom` and `:ORDER` where they apply.
 fn disks(w: &World, id: &str) -> Vec<String> {
-    let seen = libvirt_core::xml::Seen::read(&xml(w, id)).unwrap();
+    let observed = libvirt_core::xml::ObservedDomain::read(&xml(w, id)).unwrap();
     let short = |e: &libvirt_core::xml::Element| {
         let cdrom = e.attribute("device").filter(|d| *d == "cdrom");
         let parts = [e.inside("target", "dev"), e.inside("target", "bus"), cdrom, e.inside("boot", "order")];
         parts.into_iter().flatten().collect::<Vec<_>>().join(":")
     };
-    seen.devices.iter().map(|d| short(&d.element)).collect()
+    observed.devices.iter().map(|d| short(&d.element)).collect()
 }
 
 #[track_caller]
@@ -234,7 +234,7 @@ fn what_would_not_be_obeyed_is_refused_by_name() {
         (json!({"resize": {"flavorRef": "large"}}), 400, "hw:mem_page_size"),
         (json!({"createImage": {"name": "copy"}}), 409, "os_require_quiesce"),
     ] {
-        refused(&w.ask(Post, &action, body), status, naming);
+        refused(&w.api_request(Post, &action, body), status, naming);
     }
 }
 
@@ -301,7 +301,7 @@ fn a_retype_that_overtakes_the_last_one_leaves_the_right_features() {
 fn a_guest_has_as_long_to_shut_down_as_its_image_says() {
     let mut w = world();
     let id = server_of(&mut w, json!({"os_shutdown_timeout": "400"}));
-    w.set_temper(Temper { deaf: 1000, ..Temper::GOOD });
+    w.set_fault_profile(FaultProfile { deaf: 1000, ..FaultProfile::GOOD });
     w.ok(Post, &format!("{SERVERS}/{id}/action"), json!({"os-stop": null}));
     // Five steps make a second.
     w.run(390 * 5);
@@ -327,8 +327,9 @@ fn a_scsi_bus_has_disks_behind_sdz_and_virtio_has_not() {
     let attached = w.ok(Post, &format!("{SERVERS}/{id}/os-volume_attachments"), body);
     assert_eq!(attached["volumeAttachment"]["device"], "/dev/sdab");
     w.run(30);
-    let seen = libvirt_core::xml::Seen::read(&xml(&w, &id)).unwrap();
-    let units = seen.devices.iter().filter_map(|d| d.element.inside("address", "unit")?.parse::<u32>().ok());
+    let observed = libvirt_core::xml::ObservedDomain::read(&xml(&w, &id)).unwrap();
+    let units =
+        observed.devices.iter().filter_map(|d| d.element.inside("address", "unit")?.parse::<u32>().ok());
     assert_eq!(Vec::from_iter(units), Vec::from_iter((0..7).chain(8..29)));
     assert_eq!(disks(&w, &id)[25..], ["sdz:scsi", "sdaa:scsi", "sdab:scsi"]);
 }

@@ -3,7 +3,7 @@
 use crate::migrations::{boot, copies, host_of, migrate, site, until};
 use crate::servers::{id_of, settle};
 use crate::world::World;
-use cloud_core::jobs::Outcome;
+use cloud_core::jobs::JobOutcome;
 use cloud_core::members::Command;
 use cloud_core::storage::{Gateways, Owner, Protocol, Storage};
 use cloud_core::volume::Login;
@@ -24,13 +24,13 @@ pub struct Targets {
 }
 
 impl Targets {
-    pub fn apply(&mut self, volume: &str, logins: &[Login]) -> Outcome {
+    pub fn apply(&mut self, volume: &str, logins: &[Login]) -> JobOutcome {
         if self.is_silent {
-            return Outcome::Failed { why: "the pool does not answer".into(), again: true };
+            return JobOutcome::Failed { why: "the pool does not answer".into(), again: true };
         }
         self.logins.insert(volume.to_owned(), logins.to_vec());
         self.logins.retain(|_, logins| !logins.is_empty());
-        Outcome::Done
+        JobOutcome::Done
     }
 
     fn secrets(&self) -> Vec<String> {
@@ -81,7 +81,7 @@ fn server_with_volume(w: &mut World, network: &str, root: &str) -> (String, Stri
 
 /// The CHAP secrets that a host was last given.
 fn secrets_of(w: &World, host: usize) -> Vec<String> {
-    let sources = w.hosts[host].wanted.servers.iter().flat_map(|server| server.disk_sources());
+    let sources = w.hosts[host].desired.servers.iter().flat_map(|server| server.disk_sources());
     let secret = |source: &DiskSource| match source {
         DiskSource::Iscsi(iscsi) => Some(iscsi.secret.0.clone()),
         DiskSource::Rbd(_) => None,
@@ -164,7 +164,7 @@ fn a_connection_without_an_attachment_ends_when_the_volume_is_free() {
     let (mut w, _, root) = iscsi_site(3);
     let path = format!("{root}/volumes/{}/action", new_volume(&mut w, &root, None));
     let of = |name: &str, initiator: &str| json!({name: {"connector": {"initiator": initiator}}});
-    assert_eq!(w.ask(Post, &path, of("os-initialize_connection", "a")).status, 400);
+    assert_eq!(w.api_request(Post, &path, of("os-initialize_connection", "a")).status, 400);
     w.ok(Post, &path, json!({"os-reserve": {}}));
     w.ok(Post, &path, of("os-initialize_connection", "a"));
     let info = w.ok(Post, &path, of("os-initialize_connection", "b"))["connection_info"].take();

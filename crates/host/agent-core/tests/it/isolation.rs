@@ -1,7 +1,7 @@
 //! When a host closes itself, and when it opens again.
 
 use agent_core::Isolation;
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use std::time::Duration;
 
 fn at(seconds: u64) -> Duration {
@@ -23,7 +23,7 @@ fn only_a_minority_without_the_members_is_cut_off() {
 
 #[test]
 fn a_closed_host_opens_only_behind_a_recent_heartbeat() {
-    let state = Wanted::default();
+    let state = DesiredHostState::default();
     let mut isolation = Isolation::default();
     isolation.acknowledged(at(100));
     assert_eq!(isolation.probe_at(), at(108));
@@ -49,7 +49,7 @@ fn a_closing_is_repeated_until_it_has_succeeded() {
     assert!(isolation.probed(at(12), &[], &[]).is_none());
 
     isolation.acknowledged(at(20));
-    assert!(isolation.admit(at(21), isolation.contact(), &Wanted::default()));
+    assert!(isolation.admit(at(21), isolation.contact(), &DesiredHostState::default()));
     assert!(isolation.probed(at(30), &[true], &[true]).is_none());
     assert!(isolation.probed(at(31), &[false], &[false]).is_some(), "it is cut off a second time");
 }

@@ -4,9 +4,9 @@
 //! [`Permit`] that reaches back to the first of them.
 
 use crate::world::{START, World};
-use cloud_core::compute::{BEFORE_RESIZE, DiskOrder};
-use cloud_core::jobs::Order;
-use cloud_core::{When, volume};
+use cloud_core::compute::{BEFORE_RESIZE, DiskJob};
+use cloud_core::jobs::JobSpec;
+use cloud_core::{Timestamp, volume};
 use cloud_state::compute::VmState;
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ struct Permit {
 struct Image {
     first_write: Option<u64>,
     /// By name: its time, and the first write after it.
-    snapshots: BTreeMap<String, (When, Option<u64>)>,
+    snapshots: BTreeMap<String, (Timestamp, Option<u64>)>,
 }
 
 #[derive(Default)]
@@ -103,13 +103,13 @@ impl Ledger {
         let image = self.images.entry(name.to_owned()).or_default();
         let first = snapshot.map_or(image.first_write, |name| image.snapshots[name].1);
         let Some(first) = first.filter(|_| !is_scratch(name)) else { return };
-        let is_wanted = own.iter().any(|loss| match loss {
+        let is_permitted = own.iter().any(|loss| match loss {
             Loss::Since(write) => first > *write,
             Loss::Content => !name.contains("_disk."),
             Loss::Server => true,
         });
         assert!(
-            is_wanted,
+            is_permitted,
             "lost writes: {name} loses those from {first} on, and its owner has allowed {own:?}"
         );
         for write in image.snapshots.values_mut().map(|(_, write)| write).chain([&mut image.first_write]) {
@@ -122,31 +122,31 @@ impl Ledger {
         self.images.remove(name);
     }
 
-    fn snapshots(&mut self, name: &str) -> &mut BTreeMap<String, (When, Option<u64>)> {
+    fn snapshots(&mut self, name: &str) -> &mut BTreeMap<String, (Timestamp, Option<u64>)> {
         &mut self.images.entry(name.to_owned()).or_default().snapshots
     }
 }
 
 impl World {
     /// Enters an order that the storage carries out now.
-    pub fn check_order(&mut self, order: &Order) {
+    pub fn check_job(&mut self, job: &JobSpec) {
         if self.ledger.is_none() {
             return;
         }
-        let (open, now) = (self.check_writers(), When::from(START + self.now));
+        let (open, now) = (self.check_writers(), Timestamp::from(START + self.now));
         let mut ledger = self.ledger.take().expect("there is one");
         let own = |name: &String| format!("vms/{name}");
         let mut remove = |name: &String| ledger.remove(&own(name), open.contains(&own(name)));
-        match order {
-            Order::Disks(DiskOrder::Make(disks)) => {
+        match job {
+            JobSpec::Disks(DiskJob::Make(disks)) => {
                 disks.iter().filter(|d| d.anew).for_each(|d| remove(&d.name))
             }
-            Order::Disks(DiskOrder::Config { name, .. }) => remove(name),
-            Order::Disks(DiskOrder::Remove(names)) => names.iter().for_each(remove),
-            Order::Disks(DiskOrder::Grow { name, .. }) => {
+            JobSpec::Disks(DiskJob::Config { name, .. }) => remove(name),
+            JobSpec::Disks(DiskJob::Remove(names)) => names.iter().for_each(remove),
+            JobSpec::Disks(DiskJob::Grow { name, .. }) => {
                 ledger.snapshots(&own(name)).entry(BEFORE_RESIZE.into()).or_insert((now, None));
             }
-            Order::Disks(DiskOrder::GoBack { name, not_before }) => {
+            JobSpec::Disks(DiskJob::GoBack { name, not_before }) => {
                 let (name, is_trusted) = (own(name), ledger.trusts_snapshots);
                 let taken = ledger.snapshots(&name).get(BEFORE_RESIZE).map(|(taken, _)| *taken);
                 if taken.is_some_and(|taken| is_trusted || taken >= *not_before) {
@@ -155,25 +155,31 @@ impl World {
                 }
                 ledger.snapshots(&name).remove(BEFORE_RESIZE);
             }
-            Order::Disks(DiskOrder::Forget { name }) => {
+            JobSpec::Disks(DiskJob::Forget { name }) => {
                 let server = self.state().and_then(|state| state.compute.servers.get(id_in(name)));
                 if !ledger.keeps_snapshots || server.is_none_or(|s| s.vm_state == VmState::Resized) {
                     ledger.snapshots(&own(name)).remove(BEFORE_RESIZE);
                 }
             }
-            Order::Volume(order) => self.check_volume_order(&mut ledger, order, &open, now),
+            JobSpec::Volume(job) => self.check_volume_job(&mut ledger, job, &open, now),
             _ => {}
         }
         self.ledger = Some(ledger);
     }
 
-    fn check_volume_order(&self, ledger: &mut Ledger, order: &volume::Order, open: &[String], now: When) {
-        use volume::Order::{Delete, Reimage, Restore, Revert, Snapshot};
+    fn check_volume_job(
+        &self,
+        ledger: &mut Ledger,
+        job: &volume::VolumeJob,
+        open: &[String],
+        now: Timestamp,
+    ) {
+        use volume::VolumeJob::{Delete, Reimage, Restore, Revert, Snapshot};
         let (Snapshot { volume, .. }
         | Revert { volume, .. }
         | Reimage { volume, .. }
         | Restore { volume, .. }
-        | Delete { volume }) = order
+        | Delete { volume }) = job
         else {
             return;
         };
@@ -181,7 +187,7 @@ impl World {
         let (Some(name), is_open) = (self.contents.first_image(&image), open.contains(&image)) else {
             return;
         };
-        match order {
+        match job {
             Snapshot { snapshot, .. } => {
                 ledger.snapshots(name).entry(snapshot.clone()).or_insert((now, None));
             }

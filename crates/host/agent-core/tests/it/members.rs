@@ -4,13 +4,13 @@
 
 use cloud_core::members::{Member as Record, MemberId};
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Edge, Options};
-use dice::Dice;
 use messages::Message;
 use quorum::{Moment, NodeId, Timing};
 use replica::wire::QuorumBytes;
 use replica::{
     Event, Input, Member, MemberConfig, MemoryStore, MemoryView, Now, Output, Stored, Write, message,
 };
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use types::Utime;
@@ -30,7 +30,7 @@ const PART_BYTES: usize = 64 << 10;
 /// What the members' programs must deal with.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "nearly all news are effects")]
-pub enum News {
+pub enum MemberEvent {
     /// An effect of a member, with its term.
     Effect(usize, u64, CloudEffect),
     /// The member's process has ended.
@@ -70,15 +70,15 @@ pub struct Members {
     /// Links and disks (from a slot to itself) that do nothing in this step.
     slow: BTreeSet<(usize, usize)>,
     sessions: u64,
-    dice: Dice,
+    rng: Rng,
     start: Utime,
     now: Duration,
     /// Of a thousand entries so many are the last deed of the process that stores them.
     pub mortal: u64,
     /// In so many of a thousand steps a link or a disk is slow.
     pub lag: u64,
-    pub news: VecDeque<News>,
-    pub tells: bool,
+    pub news: VecDeque<MemberEvent>,
+    pub is_verbose: bool,
     /// Of each member that starts.
     pub options: Options,
 }
@@ -102,19 +102,19 @@ impl Members {
     pub fn new(seed: u64, start: Utime, now: Duration, keys: Stored) -> Members {
         let (links, slow, news) = Default::default();
         let slots = (0..SLOTS).map(|_| Slot::default()).collect();
-        let dice = Dice::stream(seed, 1);
+        let rng = Rng::stream(seed, 1);
         let mut all = Members {
             slots,
             links,
             slow,
             sessions: 0,
-            dice,
+            rng,
             start,
             now,
             mortal: 0,
             lag: 0,
             news,
-            tells: false,
+            is_verbose: false,
             options: Options { expiration: 10_000_000, ..Options::default() },
         };
         all.slots[0].store = Some(MemoryStore::new(NodeId(1), keys, true));
@@ -125,7 +125,8 @@ impl Members {
     /// A machine gets an empty store, and asks to join.
     pub fn join(&mut self, slot: usize) {
         self.kill(slot, Duration::ZERO);
-        self.slots[slot].store = Some(MemoryStore::new(NodeId(self.dice.roll() | 1), Stored::new(), false));
+        self.slots[slot].store =
+            Some(MemoryStore::new(NodeId(self.rng.next_u64() | 1), Stored::new(), false));
     }
 
     /// The durable keys of a member.
@@ -158,9 +159,9 @@ impl Members {
         let Slot { store, process, down_until } = &mut self.slots[slot];
         let Some((process, store)) = process.take().zip(store.as_mut()) else { return };
         *down_until = self.now + downtime;
-        let durable = self.dice.index(process.writes.len() + 1);
+        let durable = self.rng.index(process.writes.len() + 1);
         process.writes.iter().take(durable).for_each(|w| drop(store.write::<Edge, CloudEvent>(w)));
-        self.news.push_back(News::Died(slot));
+        self.news.push_back(MemberEvent::Died(slot));
         for other in 0..SLOTS {
             self.disconnect(slot, other);
             self.disconnect(other, slot);
@@ -182,8 +183,8 @@ impl Members {
     }
 
     fn boot(&mut self, slot: usize) {
-        let (time, nonce, mut key) = (self.time(), self.dice.roll(), [0; 32]);
-        self.dice.fill(&mut key);
+        let (time, nonce, mut key) = (self.time(), self.rng.next_u64(), [0; 32]);
+        self.rng.fill(&mut key);
         let Some(store) = self.slots[slot].store.as_mut().filter(|store| !store.is_retired) else { return };
         let loaded = store.open();
         let id = MemberId { name: name(slot), node: quorum::meta_id(&loaded.meta).unwrap().0 };
@@ -229,7 +230,7 @@ impl Members {
                         p.had_leader_at = now;
                     } else if now >= p.had_leader_at + CUT_OFF {
                         self.input(slot, Input::Machine(Event::Own(CloudEvent::CutOff)));
-                        self.news.push_back(News::CutOff(slot));
+                        self.news.push_back(MemberEvent::CutOff(slot));
                     }
                     if is_due {
                         self.input(slot, Input::Tick);
@@ -242,7 +243,7 @@ impl Members {
         let running: Vec<usize> = (0..SLOTS).filter(|n| self.get(*n).is_some()).collect();
         for (from, to) in running.iter().flat_map(|from| running.iter().map(move |to| (*from, *to))) {
             let (cut, is_up) = (self.link(from, to).cut.clone(), self.link(from, to).session.is_some());
-            if cut.contains(&now) || self.dice.chance(self.lag) {
+            if cut.contains(&now) || self.rng.chance(self.lag) {
                 self.slow.insert((from, to));
             }
             if cut.contains(&now) && now >= cut.start + SILENCE {
@@ -283,7 +284,7 @@ impl Members {
     fn store(&mut self, slot: usize) {
         let Slot { store: Some(store), process: Some(process), .. } = &mut self.slots[slot] else { return };
         let is_entry = matches!(process.writes.front(), Some(Write::Persist(p)) if !p.put.is_empty());
-        if is_entry && self.dice.chance(self.mortal) {
+        if is_entry && self.rng.chance(self.mortal) {
             return self.kill(slot, Duration::ZERO);
         }
         let reports = store.write(&process.writes.pop_front().unwrap());
@@ -348,8 +349,8 @@ impl Members {
                 let ((from, _), _) = self.links.iter().find(|(_, l)| l.session == Some(session))?;
                 return Some((*from, Input::Retired(name(slot), msg.decode().unwrap())));
             }
-            Output::Own(effect) => self.news.push_back(News::Effect(slot, term, effect)),
-            Output::Log(_, line) if self.tells => println!("{:?} {}: {line}", self.now, name(slot)),
+            Output::Own(effect) => self.news.push_back(MemberEvent::Effect(slot, term, effect)),
+            Output::Log(_, line) if self.is_verbose => println!("{:?} {}: {line}", self.now, name(slot)),
             Output::Broken(why) => assert!(why.ends_with("removed from the quorum"), "{why}"),
             Output::HangUp(_) | Output::Send(..) => panic!("nobody expects {output:?}"),
             Output::Log(..) | Output::Dial(..) | Output::Close(_) | Output::Quorum(_) => {}

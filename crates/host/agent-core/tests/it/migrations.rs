@@ -7,14 +7,14 @@ use crate::world::World;
 use cloud_core::compute::{DrainProgress, DrainReport};
 use cloud_core::members::Command;
 use http_core::Method::{Delete, Get, Post};
-use libvirt_core::{State, Temper};
+use libvirt_core::{FaultProfile, State};
 use serde_json::{Value, json};
 
 const SERVERS: &str = "/compute/v2.1/servers";
 
 /// Hosts, flavors, and a network. The copy of a `huge` server takes 12 seconds.
 pub fn site(seed: u64, hosts: usize) -> (World, String) {
-    let mut w = World::new(seed, hosts, Temper::GOOD);
+    let mut w = World::new(seed, hosts, FaultProfile::GOOD);
     flavors(&mut w);
     let flavor = json!({"id": "huge", "name": "huge", "vcpus": 1, "ram": 3072, "disk": 1});
     w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
@@ -139,7 +139,11 @@ fn a_server_moves_live_with_its_port_and_volume_there_and_back() {
     let bound = port(&mut w, &id);
     assert_eq!(bound["binding:profile"]["migrating_to"], "node-1");
     let rows = |w: &World, n: usize| {
-        w.hosts[n].wanted.network.networks[0].remote.iter().filter(|r| bound["mac_address"] == *r.mac).count()
+        w.hosts[n].desired.network.networks[0]
+            .remote
+            .iter()
+            .filter(|r| bound["mac_address"] == *r.mac)
+            .count()
     };
     assert_eq!([0, 1, 2].map(|n| rows(&w, n)), [1, 1, 2]);
     for action in [
@@ -153,7 +157,7 @@ fn a_server_moves_live_with_its_port_and_volume_there_and_back() {
 
     until(&mut w, |w| last(w, &id)["status"] == "completed");
     assert_eq!((host_of(&mut w, &id), memory_used(&mut w)), (json!("node-1"), vec![0, 3072, 256]));
-    assert_eq!(w.ask(Get, &path, Value::Null).status, 404);
+    assert_eq!(w.api_request(Get, &path, Value::Null).status, 404);
     let (port, volume) = (port(&mut w, &id), w.ok(Get, &format!("{volumes}/{volume}"), Value::Null));
     assert_eq!((&port["binding:host_id"], &port["binding:profile"]), (&json!("node-1"), &json!({})));
     assert_eq!(volume["volume"]["attachments"][0]["host_name"], "node-1");
@@ -216,10 +220,10 @@ fn an_aborted_migration_leaves_nothing_behind() {
         (json!("queued"), vec![3328, 3328])
     );
     assert_eq!(w.call(Delete, &queued, "compute", "64", &Value::Null).status, 400);
-    assert_eq!(w.ask(Post, &format!("{queued}/action"), json!({"force_complete": null})).status, 400);
+    assert_eq!(w.api_request(Post, &format!("{queued}/action"), json!({"force_complete": null})).status, 400);
     w.ok(Delete, &queued, Value::Null);
     assert_eq!((status(&mut w, &second), memory_used(&mut w)), ("ACTIVE".into(), vec![3328, 3072]));
-    assert_eq!(w.ask(Delete, &queued, Value::Null).status, 409);
+    assert_eq!(w.api_request(Delete, &queued, Value::Null).status, 409);
     w.ok(Delete, &running, Value::Null);
     settle(&mut w, &first, "ACTIVE");
     w.run(10);
@@ -230,10 +234,10 @@ fn an_aborted_migration_leaves_nothing_behind() {
         );
         let binding =
             format!("/network/v2.0/ports/{}/bindings/node-1", port(&mut w, id)["id"].as_str().unwrap());
-        assert_eq!(w.ask(Get, &binding, Value::Null).status, 404);
+        assert_eq!(w.api_request(Get, &binding, Value::Null).status, 404);
     }
     assert_eq!(memory_used(&mut w), [3328, 0]);
-    assert!(w.hosts[1].wanted.servers.is_empty() && w.hosts[1].wanted.network.ports.is_empty());
+    assert!(w.hosts[1].desired.servers.is_empty() && w.hosts[1].desired.network.ports.is_empty());
 }
 
 #[test]
@@ -284,7 +288,7 @@ fn a_refusal_names_what_the_target_lacks() {
     let hints = json!({"group": id_of(&w.ok(Post, "/compute/v2.1/os-server-groups", group))});
     let [id, _] = [0, 1].map(|host| boot_with(&mut w, &network, "small", host, hints.clone()));
     let refusal = |w: &mut World, minor, arguments: Value, reason: &str| {
-        w.hosts.iter_mut().for_each(|host| host.facts_told = false);
+        w.hosts.iter_mut().for_each(|host| host.facts_reported = false);
         w.run(1);
         let (status, body) = act(w, &id, minor, json!({"os-migrateLive": arguments}));
         assert!(status == 400 && body.contains(reason), "{status} {body}");
@@ -315,7 +319,7 @@ fn a_refusal_names_what_the_target_lacks() {
 
 #[test]
 fn an_upgrade_that_can_be_rolled_back_has_only_cold_migrations() {
-    let mut w = World::new(8, 2, Temper::GOOD);
+    let mut w = World::new(8, 2, FaultProfile::GOOD);
     w.go_back_to_level_1();
     flavors(&mut w);
     w.run(30);

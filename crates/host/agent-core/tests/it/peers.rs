@@ -1,8 +1,8 @@
 //! [`Peers`]: the connections between agents. Messages take their time, overtake each other, and get lost.
 
-use dice::Dice;
 use host_state::migration::{Migration, PeerRequest, PeerResponse, PeerStep};
 use libvirt_core::Ticket;
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ enum Message {
 }
 
 pub struct Peers {
-    dice: Dice,
+    rng: Rng,
     tokens: u64,
     calls: BTreeMap<u64, Call>,
     /// Each with its arrival and its call's token.
@@ -48,7 +48,7 @@ impl Peers {
     pub fn new(seed: u64) -> Peers {
         let (calls, messages) = Default::default();
         Peers {
-            dice: Dice::stream(seed, 2),
+            rng: Rng::stream(seed, 2),
             tokens: 0,
             calls,
             messages,
@@ -59,9 +59,9 @@ impl Peers {
     }
 
     fn send(&mut self, now: Duration, token: u64, message: Message) {
-        let most = if self.dice.chance(self.unreliable) { 2 * TIMEOUT } else { Duration::ZERO };
-        if self.cut_until <= now && !self.dice.chance(self.unreliable) {
-            self.messages.push((now + self.dice.up_to(most), token, message));
+        let most = if self.rng.chance(self.unreliable) { 2 * TIMEOUT } else { Duration::ZERO };
+        if self.cut_until <= now && !self.rng.chance(self.unreliable) {
+            self.messages.push((now + self.rng.up_to(most), token, message));
         }
     }
 

@@ -4,7 +4,7 @@ use crate::ledger::{Ledger, Loss};
 use crate::migrations::{act, boot, copies, host_of, site, until};
 use crate::servers::{id_of, settle, status, volume_root};
 use crate::world::World;
-use cloud_state::compute::{DiskOrder, Server, Step};
+use cloud_state::compute::{DiskJob, Server, Step};
 use http_core::Method::{Delete, Get, Post};
 use libvirt_core::State::Running;
 use serde_json::{Value, json};
@@ -104,7 +104,7 @@ fn a_guest_does_not_start_on_half_a_rollback() {
     ledger(&mut w).permit(&id, Loss::Since(0));
     w.stalled = w.now + Duration::from_secs(30);
     begin(&mut w, &id, json!({"revertResize": null}));
-    until(&mut w, |w| matches!(record(w, &id).step(), Some(Step::Disks(DiskOrder::GoBack { .. }))));
+    until(&mut w, |w| matches!(record(w, &id).step(), Some(Step::Disks(DiskJob::GoBack { .. }))));
     reset(&mut w, &id, "error");
     assert_eq!(status(&mut w, &id), "ERROR");
     complete(&mut w, &id, reboot(), "ACTIVE");
@@ -127,7 +127,7 @@ fn a_reset_frees_a_server_whose_work_on_disks_fails_for_good() {
     let (mut w, id) = running(4);
     let other = flavor(&mut w, 256, 16, 0);
     begin(&mut w, &id, resize(&other));
-    until(&mut w, |w| matches!(record(w, &id).step(), Some(Step::Disks(DiskOrder::Make(_)))));
+    until(&mut w, |w| matches!(record(w, &id).step(), Some(Step::Disks(DiskJob::Make(_)))));
     w.broken = true;
     settle(&mut w, &id, "ERROR");
     reset(&mut w, &id, "error");
@@ -199,11 +199,11 @@ fn a_reset_gives_nobody_a_volume_that_is_written_to() {
     w.ok(Post, &action, json!({"os-reimage": {"image_id": image}}));
     w.ok(Post, &action, json!({"os-reset_status": {"status": "available"}}));
     assert!(is(&mut w, "available"));
-    until(&mut w, |w| w.ask(Post, &attachments, attach.clone()).status == 200);
+    until(&mut w, |w| w.api_request(Post, &attachments, attach.clone()).status == 200);
     assert!(w.now >= w.stalled, "the reimage has ended");
     until(&mut w, |w| is(w, "in-use"));
     for reset in [json!({"status": "available"}), json!({"attach_status": "detached"})] {
-        assert_eq!(w.ask(Post, &action, json!({"os-reset_status": reset})).status, 409);
+        assert_eq!(w.api_request(Post, &action, json!({"os-reset_status": reset})).status, 409);
     }
 
     w.ok(Delete, &format!("{attachments}/{volume}"), Value::Null);

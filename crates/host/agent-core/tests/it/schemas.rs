@@ -101,12 +101,12 @@ fn undescribed(
     let Found::Route(route, _) = find(service.routes, Method::parse(method)?, path) else { return None };
     let document = documents
         .entry(format!("GET{version} {}/openapi.json", service.prefix))
-        .or_insert_with_key(|line| scene.ask("member", line).value());
+        .or_insert_with_key(|line| scene.call("member", line).value());
     let shape =
         |path: &str| path.split('/').map(|s| if s.starts_with('{') { "*" } else { s }).collect::<String>();
     let item = document["paths"].as_object().unwrap().iter().find(|(p, _)| shape(p) == shape(route.path));
     let mut fresh = (method != "GET").then(Scene::default);
-    let answer = fresh.as_mut().unwrap_or(scene).ask_with(user, line, &[("accept", "application/json")]);
+    let answer = fresh.as_mut().unwrap_or(scene).request_with(user, line, &[("accept", "application/json")]);
     let responses = item.map_or(&Value::Null, |(_, item)| &item[method.to_lowercase()]["responses"]);
     let keys = [answer.status.to_string(), format!("{}XX", answer.status / 100)];
     let response = match keys.iter().find_map(|key| responses.get(key)) {
@@ -139,11 +139,11 @@ fn our_responses_are_as_the_openapi_documents_say() {
 fn a_document_is_that_of_the_callers_microversion() {
     let mut scene = Scene::default();
     let mut tags = |minor: u16| {
-        let mut document = scene.ask("member", &format!("GET@{minor} /compute/openapi.json")).value();
+        let mut document = scene.call("member", &format!("GET@{minor} /compute/openapi.json")).value();
         document["paths"]["/v2.1/servers/{server_id}/tags"]["put"].take()
     };
     assert_eq!(tags(25), Value::Null);
     let body = &tags(26)["requestBody"]["content"]["application/json"]["schema"];
     assert_eq!(body["properties"]["tags"]["maxItems"], 50);
-    assert_eq!(scene.ask("nobody", "GET /compute/openapi.json").status, 401);
+    assert_eq!(scene.call("nobody", "GET /compute/openapi.json").status, 401);
 }

@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use http_core::Method::{Delete, Get, Post};
-use libvirt_core::{State, Temper};
+use libvirt_core::{FaultProfile, State};
 use serde_json::{Value, json};
 
 pub fn flavors(w: &mut World) {
@@ -23,31 +23,31 @@ fn create(w: &mut World, name: &str, flavor: &str) -> String {
     made["server"]["id"].as_str().unwrap().to_owned()
 }
 pub fn status(w: &mut World, id: &str) -> String {
-    let answer = w.ask(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null);
+    let answer = w.api_request(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null);
     if answer.status == 404 {
         return "gone".into();
     }
     let s = &answer.value()["server"];
-    let doing = s["OS-EXT-STS:task_state"].as_str().unwrap_or_default();
-    format!("{}{}{doing}", s["status"].as_str().unwrap(), if doing.is_empty() { "" } else { "/" })
+    let task_state = s["OS-EXT-STS:task_state"].as_str().unwrap_or_default();
+    format!("{}{}{task_state}", s["status"].as_str().unwrap(), if task_state.is_empty() { "" } else { "/" })
 }
-pub fn settle(w: &mut World, id: &str, wanted: &str) {
+pub fn settle(w: &mut World, id: &str, expected: &str) {
     for _ in 0..600 {
-        if status(w, id) == wanted {
+        if status(w, id) == expected {
             return;
         }
         w.run(1);
     }
-    let s = w.ask(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null).value();
-    panic!("{id} is {} and not {wanted}: {}", status(w, id), s["server"]["fault"]);
+    let s = w.api_request(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null).value();
+    panic!("{id} is {} and not {expected}: {}", status(w, id), s["server"]["fault"]);
 }
 fn act(w: &mut World, id: &str, action: Value) -> u16 {
-    w.ask(Post, &format!("/compute/v2.1/servers/{id}/action"), action).status
+    w.api_request(Post, &format!("/compute/v2.1/servers/{id}/action"), action).status
 }
 
 #[test]
-fn a_servers_life() {
-    let mut w = World::new(1, 2, Temper::GOOD);
+fn a_servers_lifecycle() {
+    let mut w = World::new(1, 2, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(10);
     let id = create(&mut w, "s0", "small");
@@ -69,13 +69,13 @@ fn a_servers_life() {
         (json!({"shelve": null}), "SHELVED_OFFLOADED"),
         (json!({"unshelve": null}), "ACTIVE"),
     ] {
-        let answer = w.ask(Post, &format!("/compute/v2.1/servers/{id}/action"), action.clone());
+        let answer = w.api_request(Post, &format!("/compute/v2.1/servers/{id}/action"), action.clone());
         assert!(answer.status < 300, "{action}: {}", answer.value());
         settle(&mut w, &id, then);
     }
     // Asked twice, deleted once.
     for _ in 0..2 {
-        assert_eq!(w.ask(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null).status, 204);
+        assert_eq!(w.api_request(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null).status, 204);
     }
     settle(&mut w, &id, "gone");
     assert!(w.disks.is_empty(), "{:?}", w.disks);
@@ -86,21 +86,21 @@ pub fn id_of(made: &Value) -> String {
     made.as_object().and_then(|o| o.values().next()).and_then(|o| o["id"].as_str()).unwrap().to_owned()
 }
 /// Waits until a field of a thing has this value.
-fn until(w: &mut World, path: &str, field: &str, wanted: &str) {
+fn until(w: &mut World, path: &str, field: &str, expected: &str) {
     let mut last = Value::Null;
     for _ in 0..600 {
         last = w.ok(Get, path, Value::Null);
-        if last.pointer(field).and_then(Value::as_str) == Some(wanted) {
+        if last.pointer(field).and_then(Value::as_str) == Some(expected) {
             return;
         }
         w.run(1);
     }
-    panic!("{path}: {field} is not {wanted}: {last}");
+    panic!("{path}: {field} is not {expected}: {last}");
 }
 
 #[test]
 fn a_server_has_volumes_ports_and_images() {
-    let mut w = World::new(3, 1, Temper::GOOD);
+    let mut w = World::new(3, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(30);
     let volumes = format!("{}/volumes", volume_root(&mut w));
@@ -160,7 +160,7 @@ fn a_server_has_volumes_ports_and_images() {
 
 #[test]
 fn a_host_that_comes_back_runs_what_it_should() {
-    let mut w = World::new(2, 1, Temper::GOOD);
+    let mut w = World::new(2, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(10);
     let (runs, stays, goes) =
@@ -172,7 +172,7 @@ fn a_host_that_comes_back_runs_what_it_should() {
     act(&mut w, &stays, json!({"os-stop": null}));
     // After a minute the host is down. A server can be deleted without it.
     w.run(400);
-    assert_eq!(w.ask(Delete, &format!("/compute/v2.1/servers/{goes}"), Value::Null).status, 204);
+    assert_eq!(w.api_request(Delete, &format!("/compute/v2.1/servers/{goes}"), Value::Null).status, 204);
     settle(&mut w, &goes, "gone");
     let refused = create(&mut w, "d", "small");
     let s = w.ok(Get, &format!("/compute/v2.1/servers/{refused}"), Value::Null);
@@ -193,7 +193,7 @@ pub fn volume_root(w: &mut World) -> String {
 
 /// A server that runs with a volume: its id, the volume's path, and the attachment's.
 fn with_volume() -> (World, String, String, String) {
-    let mut w = World::new(4, 1, Temper::GOOD);
+    let mut w = World::new(4, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(1);
     let (id, volumes) = (create(&mut w, "s", "small"), format!("{}/volumes", volume_root(&mut w)));
@@ -213,7 +213,7 @@ fn servers_run_again_after_down_and_up_with_or_without_their_domains() {
     let before = w.domains(0);
     for forgets in [false, true] {
         if forgets {
-            w.wipe(0, Temper::GOOD)
+            w.wipe(0, FaultProfile::GOOD)
         } else {
             w.power_cut(0)
         }

@@ -20,7 +20,7 @@ use crate::world::World;
 use cloud_core::members::Command;
 use host_state::disk_copy::Phase;
 use http_core::Method::{self, Delete, Get, Post};
-use libvirt_core::{State, Temper};
+use libvirt_core::{FaultProfile, State};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -29,10 +29,10 @@ use std::time::Duration;
 const SERVERS: &str = "/compute/v2.1/servers";
 const HOSTS: usize = 3;
 /// Much goes wrong, and calls are slow enough for wishes to overtake them.
-const TEMPER: Temper = Temper { call: Duration::from_millis(200), ..Temper::BAD };
+const TEMPER: FaultProfile = FaultProfile { call: Duration::from_millis(200), ..FaultProfile::BAD };
 
 /// With fewer faults, more migrations come as far as their hand-over.
-const MILD: Temper = Temper { refused: 10, lost: 5, ..TEMPER };
+const MILD: FaultProfile = FaultProfile { refused: 10, lost: 5, ..TEMPER };
 /// An agent is cut off from the cloud for up to so long.
 const CUT_MAX: Duration = Duration::from_secs(40);
 
@@ -63,7 +63,7 @@ struct Run {
     image: String,
     servers: BTreeMap<String, Server>,
     volumes: BTreeMap<String, Volume>,
-    tells: bool,
+    is_verbose: bool,
     /// Every second deed is a live migration between hosts whose agents run. Else every third moves a volume.
     is_about_migrations: bool,
     /// How moves of volumes have ended.
@@ -73,8 +73,8 @@ struct Run {
 /// How many migrations have ended in each way.
 type Outcomes = BTreeMap<String, u64>;
 
-fn same<T: PartialEq + Debug>(what: &str, is: T, wanted: T) -> Result<(), String> {
-    if is == wanted { Ok(()) } else { Err(format!("{what}: {is:?}, and not {wanted:?}")) }
+fn same<T: PartialEq + Debug>(what: &str, is: T, expected: T) -> Result<(), String> {
+    if is == expected { Ok(()) } else { Err(format!("{what}: {is:?}, and not {expected:?}")) }
 }
 
 /// Refused while the machine is a member, or leaves.
@@ -86,11 +86,11 @@ pub fn add_member(w: &mut World, slot: usize) {
 
 /// Something happens to a member; to the leader more often than to others.
 fn member_fault(w: &mut World) {
-    let any = w.dice.index(SLOTS);
-    let slot = w.members.leader().filter(|_| w.dice.one_in(2)).unwrap_or(any);
-    let (other, most) = (w.dice.index(SLOTS), *w.dice.pick(&[3, 30]));
-    let time = w.dice.up_to(Duration::from_secs(most));
-    match w.dice.below(10) {
+    let any = w.rng.index(SLOTS);
+    let slot = w.members.leader().filter(|_| w.rng.one_in(2)).unwrap_or(any);
+    let (other, most) = (w.rng.index(SLOTS), *w.rng.pick(&[3, 30]));
+    let time = w.rng.up_to(Duration::from_secs(most));
+    match w.rng.below(10) {
         0..=2 => w.members.kill(slot, time),
         3 | 4 => (0..SLOTS).filter(|n| *n != slot).for_each(|n| {
             w.members.cut(slot, n, time);
@@ -104,9 +104,9 @@ fn member_fault(w: &mut World) {
 }
 
 impl Run {
-    fn new(seed: u64, tells: bool) -> Run {
+    fn new(seed: u64, is_verbose: bool) -> Run {
         let mut w = World::new(seed, HOSTS, if seed.is_multiple_of(3) { TEMPER } else { MILD });
-        w.members.tells = tells;
+        w.members.is_verbose = is_verbose;
         (1..3).for_each(|slot| add_member(&mut w, slot));
         flavors(&mut w);
         let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
@@ -130,16 +130,16 @@ impl Run {
             image,
             servers: BTreeMap::new(),
             volumes,
-            tells,
+            is_verbose,
             is_about_migrations: seed.is_multiple_of(2),
             moves: Outcomes::new(),
         }
     }
 
     /// The answer, if the wish was accepted. A thing may be in the wrong state, or a quota used up.
-    fn wish(&mut self, method: Method, path: &str, body: Value) -> Option<Value> {
-        let answer = self.w.ask(method, path, body.clone());
-        if self.tells {
+    fn try_request(&mut self, method: Method, path: &str, body: Value) -> Option<Value> {
+        let answer = self.w.api_request(method, path, body.clone());
+        if self.is_verbose {
             println!("{:?} {method:?} {path} {body}: {}", self.w.now, answer.status);
         }
         assert!(matches!(answer.status, 200..=204 | 400 | 403 | 409 | 413), "{path}: {}", answer.value());
@@ -147,7 +147,7 @@ impl Run {
     }
 
     fn create_server(&mut self) -> Option<()> {
-        let (on_volume, has_drive) = (self.w.dice.one_in(2), self.w.dice.one_in(8));
+        let (on_volume, has_drive) = (self.w.rng.one_in(2), self.w.rng.one_in(8));
         let disk = json!({
             "source_type": "image", "uuid": self.image, "boot_index": 0, "volume_size": 1,
             "destination_type": if on_volume { "volume" } else { "local" }, "delete_on_termination": true,
@@ -155,9 +155,9 @@ impl Run {
         let server = json!({
             "name": "s", "flavorRef": "small", "networks": [{"uuid": self.network}],
             "block_device_mapping_v2": [disk], "config_drive": has_drive,
-            "metadata": {"HA_Enabled": (!self.w.dice.one_in(5)).to_string()},
+            "metadata": {"HA_Enabled": (!self.w.rng.one_in(5)).to_string()},
         });
-        let id = id_of(&self.wish(Post, SERVERS, json!({"server": server}))?);
+        let id = id_of(&self.try_request(Post, SERVERS, json!({"server": server}))?);
         let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
         let mut s = Server { status: "ERROR", domain: None, cores: 1, old_cores: 1, disks: Vec::new() };
         // (While all hosts are down there is no place for it.)
@@ -176,7 +176,7 @@ impl Run {
     }
 
     fn delete_server(&mut self, id: &str) {
-        self.wish(Delete, &format!("{SERVERS}/{id}"), Value::Null).expect("a server can always go");
+        self.try_request(Delete, &format!("{SERVERS}/{id}"), Value::Null).expect("a server can always go");
         self.servers.remove(id);
         self.volumes.retain(|_, v| v.server.take_if(|s| s == id).is_none() || !v.dies);
     }
@@ -193,13 +193,13 @@ impl Run {
             "SHUTOFF" => &["os-start", "reboot", "migrate", "resize", "shelve"],
             _ => &["os-stop", "reboot", "pause", "suspend", "migrate", "resize", "shelve", "rescue"],
         };
-        let name = *self.w.dice.pick(names);
+        let name = *self.w.rng.pick(names);
         let body = match name {
-            "reboot" => json!({"type": self.w.dice.pick(&["HARD", "SOFT"])}),
+            "reboot" => json!({"type": self.w.rng.pick(&["HARD", "SOFT"])}),
             "resize" => json!({"flavorRef": "large"}),
             _ => Value::Null,
         };
-        self.wish(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
+        self.try_request(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
         let mut was_off = before == "SHUTOFF";
         // While members failed, the server may have stopped or started. An evacuation hides its state.
         if self.w.now != began || before == "REBUILD" {
@@ -233,24 +233,24 @@ impl Run {
     /// A live migration, and at any of its steps something that gets in its way.
     fn migrate_live(&mut self, id: &str) -> Option<()> {
         let action = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
-        self.wish(Post, &format!("{SERVERS}/{id}/action"), action)?;
+        self.try_request(Post, &format!("{SERVERS}/{id}/action"), action)?;
         let m = migrations::last(&mut self.w, id);
         let number = |key: &str| m[key].as_str()?.strip_prefix("node-")?.parse::<usize>().ok();
         let (source, target) = number("source_compute").zip(number("dest_compute"))?;
         let path = format!("{SERVERS}/{id}/migrations/{}", m["id"]);
         // The hand-over is short, and matters most.
         let is_paused = |w: &World| w.domains(source).get(id).is_none_or(|m| m.state != State::Running);
-        let aims = self.w.dice.one_in(2);
+        let aims = self.w.rng.one_in(2);
         for _ in 0..if aims { 60 } else { 0 } {
             if !is_paused(&self.w) {
                 self.w.run(1);
             }
         }
-        for _ in 0..self.w.dice.range(1, 3) {
-            let steps = self.w.dice.below(if aims { 5 } else { 25 });
+        for _ in 0..self.w.rng.range(1, 3) {
+            let steps = self.w.rng.below(if aims { 5 } else { 25 });
             self.w.run(steps as u32);
-            let (host, fault) = (*self.w.dice.pick(&[source, target]), self.w.dice.below(17));
-            if self.tells {
+            let (host, fault) = (*self.w.rng.pick(&[source, target]), self.w.rng.below(17));
+            if self.is_verbose {
                 println!("{:?} fault {fault} of a migration, host {host}", self.w.now);
             }
             let w = &mut self.w;
@@ -258,18 +258,20 @@ impl Run {
                 0..=2 => w.kill_agent(host),
                 3 | 4 => w.hosts[host].fake.restart_daemon(w.now),
                 5 => w.power_cut(host),
-                6 | 7 => w.hosts[host].cut_until = w.now + w.dice.up_to(CUT_MAX),
+                6 | 7 => w.hosts[host].cut_until = w.now + w.rng.up_to(CUT_MAX),
                 8 => member_fault(w),
-                9 | 10 => drop(self.wish(Delete, &path, Value::Null)),
-                11 => drop(self.wish(Post, &format!("{path}/action"), json!({"force_complete": null}))),
+                9 | 10 => drop(self.try_request(Delete, &path, Value::Null)),
+                11 => {
+                    drop(self.try_request(Post, &format!("{path}/action"), json!({"force_complete": null})))
+                }
                 // For longer than an agent waits for the other.
                 12..=14 => {
-                    w.peers.cut_until = w.now + Duration::from_secs(w.dice.range(12, 30));
+                    w.peers.cut_until = w.now + Duration::from_secs(w.rng.range(12, 30));
                     w.hosts[host].cut_until = w.peers.cut_until;
                 }
                 _ => {}
             }
-            if self.w.dice.one_in(2) {
+            if self.w.rng.one_in(2) {
                 self.w.revive(host);
             }
         }
@@ -278,10 +280,10 @@ impl Run {
 
     /// A live migration of any server, which has time to end.
     fn one_migration(&mut self) -> Option<()> {
-        let id = self.servers.keys().nth(self.w.dice.index(self.servers.len()))?.clone();
+        let id = self.servers.keys().nth(self.w.rng.index(self.servers.len()))?.clone();
         self.migrate_live(&id)?;
         for step in 0..200 {
-            if step == 80 || self.w.dice.one_in(40) {
+            if step == 80 || self.w.rng.one_in(40) {
                 (0..HOSTS).for_each(|n| self.w.revive(n));
             }
             if self.w.state().is_some_and(|state| state.compute.migrations.iter().all(|m| m.live.is_none())) {
@@ -295,39 +297,39 @@ impl Run {
     /// A retype or a migration of a volume, and at any of its steps something that gets in its way.
     fn move_volume(&mut self) -> Option<()> {
         let attached: Vec<_> = self.volumes.iter().filter(|(_, v)| v.server.is_some()).collect();
-        let all = if attached.is_empty() || self.w.dice.one_in(5) {
+        let all = if attached.is_empty() || self.w.rng.one_in(5) {
             self.volumes.iter().collect()
         } else {
             attached
         };
         let (id, server) =
-            all.get(self.w.dice.index(all.len())).map(|(id, v)| ((*id).clone(), v.server.clone()))?;
-        let (path, to) = (format!("{}/volumes/{id}/action", self.root), *self.w.dice.pick(&BACKENDS));
-        let action = match self.w.dice.below(6) {
+            all.get(self.w.rng.index(all.len())).map(|(id, v)| ((*id).clone(), v.server.clone()))?;
+        let (path, to) = (format!("{}/volumes/{id}/action", self.root), *self.w.rng.pick(&BACKENDS));
+        let action = match self.w.rng.below(6) {
             0 => retype("__DEFAULT__"),
             1 | 2 => json!({"os-migrate_volume": {"host": format!("loligo@{to}")}}),
             _ => retype(to),
         };
-        self.wish(Post, &path, action)?;
+        self.try_request(Post, &path, action)?;
         let has_ended = |w: &World| w.state().is_some_and(|state| state.volume.moves.get(&id).is_none());
         let pivots = |w: &World, n: usize| {
-            let mut copies = w.hosts[n].wanted.servers.iter().flat_map(|s| &s.disks).flat_map(|d| &d.copy);
+            let mut copies = w.hosts[n].desired.servers.iter().flat_map(|s| &s.disks).flat_map(|d| &d.copy);
             copies.any(|copy| copy.phase == Phase::Pivot)
         };
         (0..HOSTS).for_each(|n| self.w.revive(n));
         // The pivot is short, and matters most.
-        let aims = !self.w.dice.one_in(3);
-        for _ in 0..if aims { 100 } else { self.w.dice.below(30) } {
+        let aims = !self.w.rng.one_in(3);
+        for _ in 0..if aims { 100 } else { self.w.rng.below(30) } {
             if !has_ended(&self.w) && !(0..HOSTS).any(|n| pivots(&self.w, n)) {
                 self.w.run(1);
             }
         }
-        let any = self.w.dice.index(HOSTS);
+        let any = self.w.rng.index(HOSTS);
         let host = (0..HOSTS).find(|n| pivots(&self.w, *n)).unwrap_or(any);
-        for _ in 0..self.w.dice.range(1, 3) {
-            let (steps, fault) = (self.w.dice.below(10), self.w.dice.below(16));
+        for _ in 0..self.w.rng.range(1, 3) {
+            let (steps, fault) = (self.w.rng.below(10), self.w.rng.below(16));
             self.w.run(steps as u32);
-            if self.tells {
+            if self.is_verbose {
                 println!("{:?} fault {fault} of a volume's move, host {host}", self.w.now);
             }
             let (w, server) = (&mut self.w, server.as_ref().filter(|id| self.servers.contains_key(*id)));
@@ -335,21 +337,23 @@ impl Run {
                 (0..=2, _) => w.kill_agent(host),
                 (3 | 4, _) => w.hosts[host].fake.restart_daemon(w.now),
                 (5, _) => w.power_cut(host),
-                (6 | 7, _) => w.hosts[host].cut_until = w.now + w.dice.up_to(CUT_MAX),
+                (6 | 7, _) => w.hosts[host].cut_until = w.now + w.rng.up_to(CUT_MAX),
                 (8, _) => member_fault(w),
                 (9, _) => w.hosts[host].fake.fail_copies(),
-                (10, _) => {
-                    drop(self.wish(Post, &path, json!({"os-reset_status": {"migration_status": "error"}})))
-                }
+                (10, _) => drop(self.try_request(
+                    Post,
+                    &path,
+                    json!({"os-reset_status": {"migration_status": "error"}}),
+                )),
                 (11 | 12, Some(server)) => drop(self.act(server)),
                 (13, Some(server)) => drop(self.evacuate(server)),
                 _ => {}
             }
-            if self.w.dice.one_in(2) {
+            if self.w.rng.one_in(2) {
                 self.w.revive(host);
             }
         }
-        for _ in 0..self.w.dice.below(150) {
+        for _ in 0..self.w.rng.below(150) {
             if !has_ended(&self.w) {
                 self.w.run(1);
             }
@@ -362,8 +366,8 @@ impl Run {
 
     /// Queues the moves of all servers of a host.
     fn drain(&mut self) {
-        let host = format!("node-{}", self.w.dice.index(HOSTS));
-        if self.tells {
+        let host = format!("node-{}", self.w.rng.index(HOSTS));
+        if self.is_verbose {
             println!("{:?} drain {host}", self.w.now);
         }
         self.w.command(|_| Command::Drain { host: host.clone(), since: None }).expect("the host is there");
@@ -375,11 +379,12 @@ impl Run {
         let path = format!("{SERVERS}/{id}");
         let shown = self.w.ok(Get, &path, Value::Null)["server"].take();
         let host: usize = shown["OS-EXT-SRV-ATTR:host"].as_str()?.strip_prefix("node-")?.parse().ok()?;
-        if self.w.dice.one_in(2) {
-            self.w.hosts[host].cut_until = self.w.now + self.w.dice.up_to(CUT_MAX);
+        if self.w.rng.one_in(2) {
+            self.w.hosts[host].cut_until = self.w.now + self.w.rng.up_to(CUT_MAX);
         }
         force_down(&mut self.w, host, true);
-        let is_accepted = self.wish(Post, &format!("{path}/action"), json!({"evacuate": {}})).is_some();
+        let is_accepted =
+            self.try_request(Post, &format!("{path}/action"), json!({"evacuate": {}})).is_some();
         // It arrives as the cloud has known it, which may be behind its user's last action.
         let is_off = self.w.ok(Get, &path, Value::Null)["server"]["OS-EXT-STS:vm_state"] == "stopped";
         force_down(&mut self.w, host, false);
@@ -390,25 +395,29 @@ impl Run {
     }
 
     fn one_deed(&mut self) -> Option<()> {
-        let server = self.servers.keys().nth(self.w.dice.index(self.servers.len())).cloned();
-        let volume = self.volumes.keys().nth(self.w.dice.index(self.volumes.len())).cloned();
+        let server = self.servers.keys().nth(self.w.rng.index(self.servers.len())).cloned();
+        let volume = self.volumes.keys().nth(self.w.rng.index(self.volumes.len())).cloned();
         let volumes = format!("{}/volumes", self.root);
-        match self.w.dice.below(31) {
+        match self.w.rng.below(31) {
             0..=3 if self.servers.len() < 4 => self.create_server()?,
             4 => self.delete_server(&server?),
             5 | 6 if self.volumes.len() < 6 => {
-                let id = id_of(&self.wish(Post, &volumes, json!({"volume": {"size": 1}}))?);
+                let id = id_of(&self.try_request(Post, &volumes, json!({"volume": {"size": 1}}))?);
                 self.volumes.insert(id, Volume { gib: 1, server: None, dies: false });
             }
             7 => {
                 let id = volume?;
-                self.wish(Delete, &format!("{volumes}/{id}"), Value::Null)?;
+                self.try_request(Delete, &format!("{volumes}/{id}"), Value::Null)?;
                 self.volumes.remove(&id);
             }
             8 => {
                 let id = volume?;
                 let gib = self.volumes[&id].gib + 1;
-                self.wish(Post, &format!("{volumes}/{id}/action"), json!({"os-extend": {"new_size": gib}}))?;
+                self.try_request(
+                    Post,
+                    &format!("{volumes}/{id}/action"),
+                    json!({"os-extend": {"new_size": gib}}),
+                )?;
                 self.volumes.get_mut(&id)?.gib = gib;
             }
             9..=14 => {
@@ -416,8 +425,12 @@ impl Run {
                 let path = |server: &str| format!("{SERVERS}/{server}/os-volume_attachments");
                 let holder = self.volumes[&id].server.clone();
                 match &holder {
-                    Some(holder) => self.wish(Delete, &format!("{}/{id}", path(holder)), Value::Null)?,
-                    None => self.wish(Post, &path(&server), json!({"volumeAttachment": {"volumeId": id}}))?,
+                    Some(holder) => {
+                        self.try_request(Delete, &format!("{}/{id}", path(holder)), Value::Null)?
+                    }
+                    None => {
+                        self.try_request(Post, &path(&server), json!({"volumeAttachment": {"volumeId": id}}))?
+                    }
                 };
                 self.volumes.get_mut(&id)?.server = holder.is_none().then_some(server);
             }
@@ -431,8 +444,8 @@ impl Run {
 
     fn one_fault(&mut self) {
         let w = &mut self.w;
-        let (host, fault) = (w.dice.index(HOSTS), w.dice.below(40));
-        if self.tells {
+        let (host, fault) = (w.rng.index(HOSTS), w.rng.below(40));
+        if self.is_verbose {
             println!("{:?} fault {fault}, host {host}", w.now);
         }
         match fault {
@@ -441,11 +454,11 @@ impl Run {
             1 if !w.hosts[host].is_target() => w.wipe(host, TEMPER),
             2..=4 => w.kill_agent(host),
             5 | 31..=37 => member_fault(w),
-            6 => w.stalled = w.now + w.dice.up_to(Duration::from_secs(60)),
+            6 => w.stalled = w.now + w.rng.up_to(Duration::from_secs(60)),
             // (Long enough for steps at dead hosts to be late.)
-            7 if w.dice.one_in(3) => w.run(1600),
+            7 if w.rng.one_in(3) => w.run(1600),
             8..=30 => w.revive(host),
-            39 => w.hosts[host].cut_until = w.now + w.dice.up_to(2 * CUT_MAX),
+            39 => w.hosts[host].cut_until = w.now + w.rng.up_to(2 * CUT_MAX),
             38 => w.hosts[host].fake.restart_daemon(w.now),
             _ => {}
         }
@@ -498,8 +511,8 @@ impl Run {
         same("a hold", state.compute.holds.iter().next(), None)?;
         same("the blocklist", &w.fences.blocklist, &BTreeSet::new())?;
         same("leftovers", state.compute.leftovers.len(), 0)?;
-        let under_way = state.compute.migrations.iter().find(|m| m.live.is_some() || m.then.is_some());
-        same("a migration that is under way", under_way, None)?;
+        let in_progress = state.compute.migrations.iter().find(|m| m.live.is_some() || m.then.is_some());
+        same("a migration that is under way", in_progress, None)?;
         for (id, s) in servers.iter() {
             same(id, status(w, id).as_str(), s.status)?;
             let machine = domains.remove(id);
@@ -514,13 +527,13 @@ impl Run {
         for (id, v) in volumes.iter() {
             let shown = w.ok(Get, &format!("{root}/volumes/{id}"), Value::Null);
             let is = shown["volume"]["status"].as_str().unwrap();
-            let wanted = match &v.server {
+            let expected = match &v.server {
                 None => "available",
                 // (A shelved server has no host that could plug it in.)
                 Some(s) if servers[s].domain.is_none() && is == "reserved" => is,
                 Some(_) => "in-use",
             };
-            same(id, is, wanted)?;
+            same(id, is, expected)?;
         }
         let disks: BTreeSet<_> = servers.values().flat_map(|s| &s.disks).collect();
         same("the pool vms", w.disks.keys().collect(), disks)?;
@@ -528,13 +541,13 @@ impl Run {
             same(&format!("{name} has a snapshot"), servers[&name[..36]].status, "VERIFY_RESIZE")?;
         }
         let stored = w.volumes.iter().map(|(id, gib)| (format!("volume-{id}"), *gib));
-        let wanted = volumes.iter().map(|(id, v)| (images[id].image.clone(), v.gib));
-        same("the images of volumes", stored.collect::<BTreeMap<_, _>>(), wanted.collect())?;
+        let expected = volumes.iter().map(|(id, v)| (images[id].image.clone(), v.gib));
+        same("the images of volumes", stored.collect::<BTreeMap<_, _>>(), expected.collect())?;
         let ports = w.ok(Get, "/network/v2.0/ports?device_owner=compute:nova", Value::Null);
         let placed = servers.values().filter(|s| s.status != "ERROR").count();
         same("ports", ports["ports"].as_array().unwrap().len(), placed)?;
         let cores: u64 = servers.values().map(|s| s.cores).sum();
-        for (root, name, wanted) in [
+        for (root, name, expected) in [
             ("/compute/v2.1", "totalInstancesUsed", servers.len() as u64),
             ("/compute/v2.1", "totalCoresUsed", cores),
             ("/compute/v2.1", "totalRAMUsed", cores * 256),
@@ -542,7 +555,7 @@ impl Run {
             (root.as_str(), "totalGigabytesUsed", volumes.values().map(|v| v.gib).sum()),
         ] {
             let limits = w.ok(Get, &format!("{root}/limits"), Value::Null);
-            same(name, limits["limits"]["absolute"][name].as_u64(), Some(wanted))?;
+            same(name, limits["limits"]["absolute"][name].as_u64(), Some(expected))?;
         }
         Ok(())
     }
@@ -566,7 +579,7 @@ impl Run {
             let path = format!("{SERVERS}/{id}/action");
             let is_resumed = (0..200).any(|_| {
                 self.w.run(25);
-                self.w.ask(Post, &path, json!({"resume": null})).status == 202
+                self.w.api_request(Post, &path, json!({"resume": null})).status == 202
             });
             assert!(is_resumed, "{id} cannot be resumed: {}", status(&mut self.w, id));
             (s.status, s.domain) = ("ACTIVE", Some(State::Running));
@@ -577,26 +590,26 @@ impl Run {
         (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
         for round in 0..80 {
-            if self.w.hosts[0].balancers.is_in_use && self.w.dice.one_in(3) {
+            if self.w.hosts[0].balancers.is_in_use && self.w.rng.one_in(3) {
                 self.w.balancer_deed(&self.network, round);
             }
-            if self.is_about_migrations && !self.servers.is_empty() && self.w.dice.one_in(2) {
+            if self.is_about_migrations && !self.servers.is_empty() && self.w.rng.one_in(2) {
                 (0..HOSTS).for_each(|n| self.w.revive(n));
                 self.one_migration();
                 continue;
             }
-            if !self.is_about_migrations && self.w.dice.one_in(3) {
+            if !self.is_about_migrations && self.w.rng.one_in(3) {
                 self.move_volume();
             }
             self.one_deed();
             self.one_fault();
-            let most = *self.w.dice.pick(&[5, 50]);
-            let steps = self.w.dice.below(most) as u32;
+            let most = *self.w.rng.pick(&[5, 50]);
+            let steps = self.w.rng.below(most) as u32;
             self.w.run(steps);
             self.check_disks()?;
         }
         (0..HOSTS).for_each(|n| self.w.revive(n));
-        self.w.set_temper(Temper::GOOD);
+        self.w.set_fault_profile(FaultProfile::GOOD);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (0, 0, 0);
         (self.w.peers.unreliable, self.w.delayed) = (0, 0);
         // Volumes neither come, go nor move while a guest's memory is saved.
@@ -621,9 +634,9 @@ impl Run {
 }
 
 /// Runs a seed. A panic is a finding, too.
-fn run(seed: u64, tells: bool, plant: fn(&mut World)) -> Result<Outcomes, String> {
+fn run(seed: u64, is_verbose: bool, plant: fn(&mut World)) -> Result<Outcomes, String> {
     let end = std::panic::catch_unwind(|| {
-        let mut run = Run::new(seed, tells);
+        let mut run = Run::new(seed, is_verbose);
         plant(&mut run.w);
         run.play()
     });
@@ -634,7 +647,7 @@ fn run(seed: u64, tells: bool, plant: fn(&mut World)) -> Result<Outcomes, String
 #[test]
 fn a_follower_whose_lease_has_run_out_answers_no_read() {
     for seed in 0..6 {
-        let mut w = World::new(seed, 0, Temper::GOOD);
+        let mut w = World::new(seed, 0, FaultProfile::GOOD);
         (1..3).for_each(|slot| add_member(&mut w, slot));
         w.run(100);
         w.members.cut(0, 1, Duration::from_secs(10));

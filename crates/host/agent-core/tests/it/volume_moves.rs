@@ -78,18 +78,21 @@ impl Scene {
     pub fn show(&mut self, field: &str) -> Value {
         self.w.ok(Get, &self.path(), Value::Null)["volume"][field].take()
     }
-    fn until(&mut self, field: &str, wanted: &str) {
+    fn until(&mut self, field: &str, expected: &str) {
         let path = self.path();
-        until(&mut self.w, |w| w.ok(Get, &path, Value::Null)["volume"][field] == wanted);
+        until(&mut self.w, |w| w.ok(Get, &path, Value::Null)["volume"][field] == expected);
     }
     fn action(&mut self, body: Value) -> u16 {
-        self.w.ask(Post, &format!("{}/action", self.path()), body).status
+        self.w.api_request(Post, &format!("{}/action", self.path()), body).status
     }
     pub fn server_action(&mut self, body: Value) {
         assert!(act(&mut self.w, &self.server, "79", body).0 < 300);
     }
     pub fn message(&mut self) -> String {
-        self.w.ask(Get, &format!("{}/messages/{}", self.root, self.volume), Value::Null).value().to_string()
+        self.w
+            .api_request(Get, &format!("{}/messages/{}", self.root, self.volume), Value::Null)
+            .value()
+            .to_string()
     }
     pub fn used(&mut self, quota: &str) -> Value {
         let path = format!("{0}/os-quota-sets/{1}?usage=true", self.root, &self.root["/volume/v3/".len()..]);
@@ -97,7 +100,7 @@ impl Scene {
     }
     pub fn until_phase(&mut self, phase: Phase) {
         let disks =
-            |w: &World| w.hosts[0].wanted.servers.iter().flat_map(|s| s.disks.clone()).collect::<Vec<_>>();
+            |w: &World| w.hosts[0].desired.servers.iter().flat_map(|s| s.disks.clone()).collect::<Vec<_>>();
         until(&mut self.w, |w| disks(w).iter().any(|d| d.copy.as_ref().is_some_and(|c| c.phase == phase)));
     }
     /// Goes on until the disk has switched, and the cloud cannot hear of it.
@@ -176,8 +179,8 @@ fn snapshots_move_with_their_volume_and_do_not_change_meanwhile() {
     s.w.run(50);
     assert_eq!(s.action(retype("fast")), 202);
     let clone = json!({"volume": {"snapshot_id": kept}});
-    let said = s.w.ask(Post, &format!("{}/volumes", s.root), clone).value().to_string();
-    assert!(said.contains("is being migrated"), "{said}");
+    let output = s.w.api_request(Post, &format!("{}/volumes", s.root), clone).value().to_string();
+    assert!(output.contains("is being migrated"), "{output}");
     s.w.ok(Delete, &format!("{snapshots}/{deleted}"), Value::Null);
     s.until_pivot();
     s.w.run(50);
@@ -214,8 +217,8 @@ fn a_moving_volume_takes_no_other_work() {
         (Post, format!("{root}/volumes"), json!({"volume": {"source_volid": id}})),
         (Delete, format!("{}/{id}", s.attachments()), Value::Null),
     ] {
-        let said = s.w.ask(method, &path, body).value().to_string();
-        assert!(said.contains("is being migrated"), "{path}: {said}");
+        let output = s.w.api_request(method, &path, body).value().to_string();
+        assert!(output.contains("is being migrated"), "{path}: {output}");
     }
     let live = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
     assert!(act(&mut s.w, &s.server, "30", live).1.contains("is being migrated"));

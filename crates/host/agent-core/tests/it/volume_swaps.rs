@@ -45,7 +45,7 @@ impl Swap {
         (answer.status, String::from_utf8_lossy(&answer.body).into_owned())
     }
     fn new_action(&mut self, body: Value) -> u16 {
-        self.s.w.ask(Post, &format!("{}/volumes/{}/action", self.s.root, self.new), body).status
+        self.s.w.api_request(Post, &format!("{}/volumes/{}/action", self.s.root, self.new), body).status
     }
     fn statuses(&mut self) -> [Value; 2] {
         [self.s.show("status"), show(&mut self.s, &self.new)["status"].take()]
@@ -202,10 +202,10 @@ fn neither_volume_of_a_swap_takes_other_work() {
         requests.extend(actions.map(|body| (Post, format!("{}/volumes/{volume}/action", s.root), body)));
     }
     for (method, path, body) in requests {
-        let said = s.w.ask(method, &path, body).value().to_string();
-        assert!(said.contains("is being swapped"), "{path}: {said}");
+        let output = s.w.api_request(method, &path, body).value().to_string();
+        assert!(output.contains("is being swapped"), "{path}: {output}");
     }
-    assert_eq!(s.w.ask(Delete, &format!("{}/attachments/{new}", s.root), Value::Null).status, 409);
+    assert_eq!(s.w.api_request(Delete, &format!("{}/attachments/{new}", s.root), Value::Null).status, 409);
     let live = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
     assert!(act(&mut s.w, &s.server, "30", live).1.contains("is being swapped"));
     assert_eq!([swap.new_action(json!({"os-force_delete": {}})), swap.request().0], [400, 400]);

@@ -5,23 +5,25 @@ use crate::balancers::Namespaces;
 use crate::contents::Contents;
 use crate::fences::{self, AddressReport, Fences};
 use crate::ledger::Ledger;
-use crate::members::{self, Members, News};
+use crate::members::{self, MemberEvent, Members};
 use crate::peers::{Delivery, Peers};
 use crate::writers::Writers;
 use agent_core::{Agent, Storage};
-use cloud_core::compute::DiskOrder;
-use cloud_core::identity::First;
-use cloud_core::jobs::{Order as Job, Outcome, Turn};
+use cloud_core::compute::DiskJob;
+use cloud_core::identity::BootstrapOptions;
+use cloud_core::jobs::{JobOutcome, JobSpec as Job, JobTransition};
 use cloud_core::members::{Command, Member, Response};
-use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Work, image, volume};
-use dice::Dice;
+use cloud_core::{Cloud, CloudEffect, CloudEvent, Work, WorkResult, image, volume};
 use host_state::migration::{Endpoint, PeerResponse, Phase, Role};
 use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
-use host_state::{Facts, Seen, Told, Wanted};
+use host_state::{AgentReport, DesiredHostState, Facts, ObservedServer};
 use http_core::{Answer, Method, Request};
-use libvirt_core::{CopyState, Fake, Hypervisor, Manner, Order, Report, Secret, SecretKind, Temper};
+use libvirt_core::{
+    CopyState, Fake, FaultProfile, Hypervisor, JobTimeouts, Report, Secret, SecretKind, VirtCommand,
+};
 use replica::Machine;
+use rng::Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -52,25 +54,25 @@ pub struct Host {
     /// Its agent does not reach the cloud before this time.
     pub cut_until: Duration,
     /// The last desired state that it got. After a restart its version is empty.
-    pub wanted: Wanted,
+    pub desired: DesiredHostState,
     /// Every second host has none, and polls as an agent of release adac8ea does.
     mirror: Option<Mirror>,
     /// The request that waits for another state.
     pub waits: Option<u64>,
     /// The request with news that has no answer yet, and those news.
-    tells: Option<(u64, Told)>,
+    report_in_flight: Option<(u64, AgentReport)>,
     sequence: Sequence,
     pub facts: Facts,
-    pub facts_told: bool,
+    pub facts_reported: bool,
     /// News that the cloud has not heard, by the server.
-    news: BTreeMap<String, Seen>,
+    news: BTreeMap<String, ObservedServer>,
     pub balancers: Namespaces,
 }
 
 impl Host {
     /// True while a guest may be coming here by a live migration.
     pub fn is_target(&self) -> bool {
-        self.wanted.servers.iter().filter_map(|s| s.migration.as_ref()).any(|m| m.role == Role::Target)
+        self.desired.servers.iter().filter_map(|s| s.migration.as_ref()).any(|m| m.role == Role::Target)
     }
 }
 
@@ -79,7 +81,7 @@ struct Running {
     ends: Duration,
     member: usize,
     number: u64,
-    order: Job,
+    job: Job,
     /// A later leader has blocklisted its client.
     is_fenced: bool,
 }
@@ -101,7 +103,7 @@ pub struct World {
 
     pub now: Duration,
     steps: u32,
-    pub dice: Dice,
+    pub rng: Rng,
     pub hosts: Vec<Host>,
     pub peers: Peers,
     pub fences: Fences,
@@ -146,8 +148,13 @@ fn storage() -> Storage {
 }
 
 impl World {
-    pub fn new(seed: u64, hosts: usize, temper: Temper) -> World {
-        let first = First { now: START, dice: [5; 32], password: "hash".into(), region: "RegionOne".into() };
+    pub fn new(seed: u64, hosts: usize, fault_profile: FaultProfile) -> World {
+        let first = BootstrapOptions {
+            now: START,
+            random: [5; 32],
+            password: "hash".into(),
+            region: "RegionOne".into(),
+        };
 
         let keys = Cloud::first(&members::SECRET, &first);
         let now = Duration::from_secs(100);
@@ -161,7 +168,7 @@ impl World {
             ordered: 0,
             now,
             steps: 0,
-            dice: Dice::new(seed),
+            rng: Rng::new(seed),
             hosts: Vec::new(),
             peers: Peers::new(seed),
             fences: Fences::default(),
@@ -188,7 +195,7 @@ impl World {
             let name = format!("node-{n}");
             let made = w.ok(Method::Post, "/compute/agents", json!({"agent": {"host": name}}));
             let secret = made["agent"]["secret"].as_str().unwrap().to_owned();
-            let mut fake = Fake::new(seed + n as u64, temper, Manner::default());
+            let mut fake = Fake::new(seed + n as u64, fault_profile, JobTimeouts::default());
             keep_secret(&mut fake, w.now);
             let agent = Some(Agent::new(storage()));
             w.hosts.push(Host {
@@ -201,10 +208,10 @@ impl World {
                 agent,
                 starts: 0,
                 cut_until: Duration::ZERO,
-                wanted: Wanted::default(),
+                desired: DesiredHostState::default(),
                 mirror: (n % 2 == 0).then(Mirror::default),
                 waits: None,
-                tells: None,
+                report_in_flight: None,
                 sequence: Sequence::default(),
                 facts: Facts {
                     address: fences::address(n).to_string(),
@@ -216,7 +223,7 @@ impl World {
                     migration: Some(Endpoint { address: n.to_string(), certificate: "0".into() }),
                     ..Facts::default()
                 },
-                facts_told: false,
+                facts_reported: false,
                 news: BTreeMap::new(),
                 balancers: Namespaces::default(),
             });
@@ -240,7 +247,7 @@ impl World {
     /// An operator's command, which is made of the record of the member that takes it.
     pub fn command(&mut self, make: impl Fn(Member) -> Command) -> Option<Response> {
         let mut random = [0; 32];
-        self.dice.fill(&mut random);
+        self.rng.fill(&mut random);
         let answer = self.until_answered(|w, slot| {
             let node = w.members.get(slot).map(|m| m.machine().view().own.node);
             make(Member { node, ..members::record(slot) }).request(random)
@@ -266,9 +273,9 @@ impl World {
         for n in 0..self.jobs.len() {
             if of(self.jobs[n].member)
                 && !std::mem::replace(&mut self.jobs[n].is_fenced, true)
-                && self.dice.one_in(2)
+                && self.rng.one_in(2)
             {
-                self.carry_out(&self.jobs[n].order.clone());
+                self.execute(&self.jobs[n].job.clone());
             }
         }
     }
@@ -277,38 +284,42 @@ impl World {
     fn follow_members(&mut self) {
         while let Some(news) = self.members.news.pop_front() {
             match news {
-                News::Effect(_, _, CloudEffect::Answer(number, answer)) => {
+                MemberEvent::Effect(_, _, CloudEffect::Answer(number, answer)) => {
                     self.answers.extend(self.pending.remove(&number).map(|_| (number, answer)));
                 }
-                News::Effect(member, _, CloudEffect::Work(number, Work::Check { .. })) => {
-                    self.members.event(member, CloudEvent::Done(number, Done::Check(true)));
+                MemberEvent::Effect(member, _, CloudEffect::Work(number, Work::Check { .. })) => {
+                    self.members.event(member, CloudEvent::Done(number, WorkResult::Check(true)));
                 }
-                News::Effect(member, _, CloudEffect::Work(number, Work::Tls(work))) => {
+                MemberEvent::Effect(member, _, CloudEffect::Work(number, Work::Tls(work))) => {
                     let done = cloud_core::fuzz::tls_without_keys(&work);
                     self.members.event(member, CloudEvent::Done(number, done));
                 }
-                News::Effect(member, _, CloudEffect::Resume) => {
+                MemberEvent::Effect(member, _, CloudEffect::Resume) => {
                     self.members.event(member, CloudEvent::Resume)
                 }
-                News::Effect(member, term, CloudEffect::Job(Turn::Begin(number, order))) => {
+                MemberEvent::Effect(member, term, CloudEffect::Job(JobTransition::Begin(number, job))) => {
                     let is_fenced = term < self.jobs_term;
                     if term > self.jobs_term {
                         self.jobs_term = term;
                         self.break_off_jobs(|other| other != member);
                     }
-                    if let Job::Volume(volume::Order::Copy { from, to, with_data: true, .. }) = &order {
+                    if let Job::Volume(volume::VolumeJob::Copy { from, to, with_data: true, .. }) = &job {
                         self.contents.begin_copy(&from.to_string(), to.to_string());
                     }
-                    let ends = self.now + self.dice.up_to(Duration::from_secs(2));
-                    self.jobs.push(Running { ends, member, number, order, is_fenced });
+                    let ends = self.now + self.rng.up_to(Duration::from_secs(2));
+                    self.jobs.push(Running { ends, member, number, job, is_fenced });
                     self.ordered += 1;
                 }
                 // (An order that has begun ends in its own time.)
-                News::Effect(_, _, CloudEffect::Job(Turn::End(_)) | CloudEffect::Membership(_)) => {}
-                News::Effect(_, _, CloudEffect::Audit(line)) => self.fences.events.push(line),
-                News::Effect(..) => panic!("nobody expects {news:?}"),
-                News::CutOff(member) => self.refuse_pending(member),
-                News::Died(member) => {
+                MemberEvent::Effect(
+                    _,
+                    _,
+                    CloudEffect::Job(JobTransition::End(_)) | CloudEffect::Membership(_),
+                ) => {}
+                MemberEvent::Effect(_, _, CloudEffect::Audit(line)) => self.fences.events.push(line),
+                MemberEvent::Effect(..) => panic!("nobody expects {news:?}"),
+                MemberEvent::CutOff(member) => self.refuse_pending(member),
+                MemberEvent::Died(member) => {
                     self.refuse_pending(member);
                     self.break_off_jobs(|other| other == member);
                     self.jobs.retain(|job| job.member != member);
@@ -320,7 +331,7 @@ impl World {
     /// Sends a request to any member; the answer may come later. Its number is the result.
     fn send_with(&mut self, make: impl FnOnce(&mut World, usize) -> Request) -> u64 {
         let serving = self.members.serving();
-        let member = serving.get(self.dice.index(serving.len())).copied();
+        let member = serving.get(self.rng.index(serving.len())).copied();
         let request = member.map(|member| make(self, member));
         self.last += 1;
         let number = self.last;
@@ -356,7 +367,7 @@ impl World {
         self.last += 1;
         let mut r = Request::new(method, target);
         r.id = format!("req-{}", self.last);
-        r.dice[..8].copy_from_slice(&self.last.to_le_bytes());
+        r.random[..8].copy_from_slice(&self.last.to_le_bytes());
         r.headers = vec![
             ("x-auth-token".into(), token.into()),
             (levels::HEADER.into(), Cloud::NEWEST_LEVEL.to_string()),
@@ -369,12 +380,12 @@ impl World {
         r
     }
     /// Asks until there is an answer: the cloud may be killed before it gives one.
-    pub fn ask(&mut self, method: Method, target: &str, body: Value) -> Answer {
+    pub fn api_request(&mut self, method: Method, target: &str, body: Value) -> Answer {
         let version = if target.starts_with("/volume") { "volume 3.70" } else { "compute 2.79" };
-        self.ask_at(version, method, target, body)
+        self.api_request_at(version, method, target, body)
     }
     /// The same with this header of a microversion.
-    pub fn ask_at(&mut self, version: &str, method: Method, target: &str, body: Value) -> Answer {
+    pub fn api_request_at(&mut self, version: &str, method: Method, target: &str, body: Value) -> Answer {
         let (token, key) = (self.admin.clone(), self.last.to_string());
         self.until_answered(|w, _| {
             let mut request = w.request(method, target, &token, version, &body);
@@ -389,7 +400,7 @@ impl World {
         self.answers.remove(&number).unwrap_or_else(|| panic!("no answer to {target}"))
     }
     pub fn ok(&mut self, method: Method, target: &str, body: Value) -> Value {
-        let answer = self.ask(method, target, body);
+        let answer = self.api_request(method, target, body);
         assert!(answer.status < 300, "{method:?} {target}: {}", String::from_utf8_lossy(&answer.body));
         answer.value()
     }
@@ -411,13 +422,13 @@ impl World {
         self.kill_agent(n);
     }
     /// The host forgets all domains, as one with `--fake` does when its agent ends.
-    pub fn wipe(&mut self, n: usize, temper: Temper) {
-        self.hosts[n].fake = Fake::new(self.dice.roll(), temper, Manner::default());
+    pub fn wipe(&mut self, n: usize, fault_profile: FaultProfile) {
+        self.hosts[n].fake = Fake::new(self.rng.next_u64(), fault_profile, JobTimeouts::default());
         self.writers.forget(n);
         self.kill_agent(n);
     }
     pub fn kill_agent(&mut self, n: usize) {
-        self.hosts[n].fake.hang_up(self.now, Manner::default());
+        self.hosts[n].fake.hang_up(self.now, JobTimeouts::default());
         self.hosts[n].agent = None;
     }
     pub fn revive(&mut self, n: usize) {
@@ -427,9 +438,9 @@ impl World {
             (host.has_power, host.address_report) = (true, AddressReport::Due);
             host.news.clear();
             host.balancers.restart_agent();
-            host.tells = None;
+            host.report_in_flight = None;
             // (Its request at the cloud waits for nobody any more.)
-            (host.wanted.version, host.waits, host.facts_told) = (String::new(), None, false);
+            (host.desired.version, host.waits, host.facts_reported) = (String::new(), None, false);
             (host.starts, host.sequence) = (host.starts + 1, Sequence::default());
             host.facts
                 .migration
@@ -438,8 +449,8 @@ impl World {
             host.mirror.iter_mut().for_each(|mirror| *mirror = Mirror::default());
         }
     }
-    pub fn set_temper(&mut self, temper: Temper) {
-        self.hosts.iter_mut().for_each(|h| h.fake.set_temper(temper));
+    pub fn set_fault_profile(&mut self, fault_profile: FaultProfile) {
+        self.hosts.iter_mut().for_each(|h| h.fake.set_fault_profile(fault_profile));
     }
 
     /// The committed state at the leader, if there is one.
@@ -460,15 +471,15 @@ impl World {
             self.members.advance(self.now);
             self.follow_members();
             if self.steps.is_multiple_of(TICK) {
-                let mut dice = [0; 32];
-                self.dice.fill(&mut dice);
-                (0..members::SLOTS).for_each(|member| self.event(member, CloudEvent::Tick(dice)));
+                let mut random = [0; 32];
+                self.rng.fill(&mut random);
+                (0..members::SLOTS).for_each(|member| self.event(member, CloudEvent::Tick(random)));
             }
 
             self.work_on_disks();
             let now = self.now;
-            for (_, n, told) in self.delayed_reports.extract_if(.., |r| r.0 <= now).collect::<Vec<_>>() {
-                self.send_report(n, &told);
+            for (_, n, report) in self.delayed_reports.extract_if(.., |r| r.0 <= now).collect::<Vec<_>>() {
+                self.send_report(n, &report);
             }
             let will_change = self.hosts.iter().any(|h| h.fake.wake_at().is_some_and(|at| at <= now));
             (0..self.hosts.len()).for_each(|n| self.host(n));
@@ -504,30 +515,30 @@ impl World {
     /// Work in Ceph takes its time, and fails now and then.
     fn work_on_disks(&mut self) {
         while let Some(due) = self.jobs.iter().position(|job| self.stalled.max(job.ends) <= self.now) {
-            let Running { member, number, order, is_fenced, .. } = self.jobs.remove(due);
-            let fails = is_fenced || self.broken || self.dice.chance(self.clumsy);
+            let Running { member, number, job, is_fenced, .. } = self.jobs.remove(due);
+            let fails = is_fenced || self.broken || self.rng.chance(self.clumsy);
             // (An order that fails may have done its work.)
-            let done = if !fails || !is_fenced && self.dice.one_in(2) {
-                self.carry_out(&order)
+            let done = if !fails || !is_fenced && self.rng.one_in(2) {
+                self.execute(&job)
             } else {
-                Outcome::Done
+                JobOutcome::Done
             };
             let why = "the seed wants it so".to_owned();
-            let outcome = if fails { Outcome::Failed { why, again: !self.broken } } else { done };
+            let outcome = if fails { JobOutcome::Failed { why, again: !self.broken } } else { done };
             self.event(member, CloudEvent::JobDone(number, outcome));
         }
     }
-    fn carry_out(&mut self, order: &Job) -> Outcome {
-        self.check_order(order);
-        match order {
-            Job::Disks(order) => self.work_on(order),
-            Job::Fence(order) => return self.fence(order),
-            Job::Volume(volume::Order::Sweep) => return Outcome::Later(Duration::from_secs(300)),
+    fn execute(&mut self, job: &Job) -> JobOutcome {
+        self.check_job(job);
+        match job {
+            Job::Disks(job) => self.work_on(job),
+            Job::Fence(job) => return self.fence(job),
+            Job::Volume(volume::VolumeJob::Sweep) => return JobOutcome::Later(Duration::from_secs(300)),
             Job::Image(
-                image::Order::Disk { .. } | image::Order::Copy { .. } | image::Order::Empty { .. },
+                image::ImageJob::Disk { .. } | image::ImageJob::Copy { .. } | image::ImageJob::Empty { .. },
             ) => {
                 let (checksum, sha512) = ("0".repeat(32), "0".repeat(128));
-                return Outcome::Stored(image::Content {
+                return JobOutcome::Stored(image::Content {
                     size: 1 << 30,
                     virtual_size: 1 << 30,
                     checksum,
@@ -535,43 +546,43 @@ impl World {
                     refusal: None,
                 });
             }
-            Job::Volume(volume::Order::Create { volume, size, .. }) => {
+            Job::Volume(volume::VolumeJob::Create { volume, size, .. }) => {
                 self.volumes.insert(volume_id(volume).to_owned(), *size);
                 self.contents.create(volume.to_string());
             }
-            Job::Volume(volume::Order::Copy { from, to, .. }) => {
+            Job::Volume(volume::VolumeJob::Copy { from, to, .. }) => {
                 let Some(size) = self.volumes.get(volume_id(from)).copied() else {
-                    return Outcome::Failed { why: format!("{from} is not there"), again: false };
+                    return JobOutcome::Failed { why: format!("{from} is not there"), again: false };
                 };
                 self.volumes.insert(volume_id(to).to_owned(), size);
                 self.contents.end_copy(to.to_string());
             }
-            Job::Volume(volume::Order::Extend { volume, size, .. }) => {
+            Job::Volume(volume::VolumeJob::Extend { volume, size, .. }) => {
                 let Some(gib) = self.volumes.get_mut(volume_id(volume)) else {
-                    return Outcome::Failed { why: format!("{volume} is not there"), again: false };
+                    return JobOutcome::Failed { why: format!("{volume} is not there"), again: false };
                 };
                 *gib = *size;
             }
-            Job::Volume(volume::Order::Share { volume, shared: true }) => {
+            Job::Volume(volume::VolumeJob::Share { volume, shared: true }) => {
                 self.lockless.insert(volume_id(volume).to_owned());
             }
-            Job::Volume(volume::Order::Share { volume, shared: false }) => {
+            Job::Volume(volume::VolumeJob::Share { volume, shared: false }) => {
                 self.lockless.remove(volume_id(volume));
             }
-            Job::Volume(volume::Order::Delete { volume }) => {
+            Job::Volume(volume::VolumeJob::Delete { volume }) => {
                 self.volumes.remove(volume_id(volume));
                 self.contents.delete(&volume.to_string());
             }
-            Job::Volume(volume::Order::Export { volume, logins, .. }) => {
+            Job::Volume(volume::VolumeJob::Export { volume, logins, .. }) => {
                 return self.targets.apply(volume, logins);
             }
             Job::Volume(_) | Job::Image(_) => {}
         }
-        Outcome::Done
+        JobOutcome::Done
     }
-    fn work_on(&mut self, order: &DiskOrder) {
-        match order {
-            DiskOrder::Make(all) => {
+    fn work_on(&mut self, job: &DiskJob) {
+        match job {
+            DiskJob::Make(all) => {
                 for d in all {
                     if d.anew {
                         self.disks.remove(&d.name);
@@ -579,19 +590,19 @@ impl World {
                     self.disks.entry(d.name.clone()).or_insert((d.bytes, false));
                 }
             }
-            DiskOrder::Config { name, content, .. } => {
+            DiskJob::Config { name, content, .. } => {
                 let bytes = host_state::drive::image(&content.as_ref().unwrap().files(&[0; 512]));
                 self.disks.insert(name.clone(), (bytes.len() as u64, false));
             }
-            DiskOrder::Grow { name, bytes } => {
+            DiskJob::Grow { name, bytes } => {
                 let disk = self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk"));
                 *disk = (disk.0.max(*bytes), true);
             }
-            DiskOrder::GoBack { name, .. } | DiskOrder::Forget { name } => {
+            DiskJob::GoBack { name, .. } | DiskJob::Forget { name } => {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk")).1 = false;
             }
-            DiskOrder::AwaitClosed { .. } => {}
-            DiskOrder::Fence(images) => {
+            DiskJob::AwaitClosed { .. } => {}
+            DiskJob::Fence(images) => {
                 let images: Vec<String> = images.iter().map(ToString::to_string).collect();
                 self.fenced.extend(images.clone());
                 for (n, host) in self.hosts.iter().enumerate() {
@@ -601,7 +612,7 @@ impl World {
                     self.writers.fenced.extend(hit.map(|(uuid, _)| (n, uuid)));
                 }
             }
-            DiskOrder::Remove(names) => self.disks.retain(|name, _| !names.contains(name)),
+            DiskJob::Remove(names) => self.disks.retain(|name, _| !names.contains(name)),
         }
     }
 
@@ -620,9 +631,9 @@ impl World {
         let is_pivot =
             |r: &Report| matches!(r, Report::Done(_, Ok(libvirt_core::Outcome::Copy(CopyState::Pivoted))));
         if self.contents.resumes_early && reports.iter().any(is_pivot) {
-            let Host { fake, wanted, .. } = &mut self.hosts[n];
-            for s in wanted.servers.iter().filter(|s| s.disks.iter().any(|d| d.copy.is_some())) {
-                fake.ask(now, OWN_TICKET, Order::Resume(s.id.parse().unwrap()));
+            let Host { fake, desired, .. } = &mut self.hosts[n];
+            for s in desired.servers.iter().filter(|s| s.disks.iter().any(|d| d.copy.is_some())) {
+                fake.submit(now, OWN_TICKET, VirtCommand::Resume(s.id.parse().unwrap()));
             }
         }
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
@@ -632,11 +643,13 @@ impl World {
             self.listen(n, &mut agent);
         }
         self.exchange(n, &mut agent);
-        while let Some((ticket, order)) = agent.poll_order() {
-            self.boots += u64::from(matches!(order, Order::Start(_)));
-            self.hosts[n].fake.ask(now, ticket, order);
+        while let Some((ticket, command)) = agent.poll_command() {
+            self.boots += u64::from(matches!(command, VirtCommand::Start(_)));
+            self.hosts[n].fake.submit(now, ticket, command);
         }
-        self.hosts[n].news.extend(agent.poll_news().into_iter().map(|seen| (seen.id.clone(), seen)));
+        self.hosts[n]
+            .news
+            .extend(agent.poll_reports().into_iter().map(|observed| (observed.id.clone(), observed)));
         if is_connected && self.report(n) {
             self.report(n);
         }
@@ -647,7 +660,7 @@ impl World {
     fn exchange(&mut self, n: usize, agent: &mut Agent) {
         let (now, process) = (self.now, (n, self.hosts[n].starts));
         for delivery in self.peers.deliver(now, process) {
-            let mut parts = self.hosts[n].wanted.servers.iter().filter_map(|s| s.migration.as_ref());
+            let mut parts = self.hosts[n].desired.servers.iter().filter_map(|s| s.migration.as_ref());
             match delivery {
                 Delivery::Request(token, secret, request) if parts.any(|part| part.secret == secret) => {
                     agent.peer_request(now, token, request);
@@ -665,44 +678,45 @@ impl World {
         }
     }
 
-    fn send_report(&mut self, n: usize, told: &Value) -> u64 {
+    fn send_report(&mut self, n: usize, report: &Value) -> u64 {
         let (path, secret) =
             (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
-        self.send(Method::Post, &path, &secret, "", told)
+        self.send(Method::Post, &path, &secret, "", report)
     }
 
     /// Tells news, or gives a sign of life. True if the cloud wants it again, in a new session.
     fn report(&mut self, n: usize) -> bool {
         let host = &mut self.hosts[n];
-        let has_news = !host.news.is_empty() || !host.balancers.news.is_empty() || !host.facts_told;
-        if (has_news || self.steps.is_multiple_of(TICK)) && host.tells.is_none() {
-            let news = Told {
+        let has_news = !host.news.is_empty() || !host.balancers.news.is_empty() || !host.facts_reported;
+        if (has_news || self.steps.is_multiple_of(TICK)) && host.report_in_flight.is_none() {
+            let news = AgentReport {
                 sequence: has_news.then(|| host.sequence.advance()),
-                host: (!host.facts_told).then(|| host.facts.clone()),
+                host: (!host.facts_reported).then(|| host.facts.clone()),
                 servers: host.news.values().cloned().collect(),
                 balancers: host.balancers.news.clone(),
-                ..Told::default()
+                ..AgentReport::default()
             };
-            let told = json!(news);
-            if has_news && self.dice.chance(self.delayed) {
-                self.delayed_reports.push((self.now + self.dice.up_to(Duration::from_secs(60)), n, told));
+            let report = json!(news);
+            if has_news && self.rng.chance(self.delayed) {
+                self.delayed_reports.push((self.now + self.rng.up_to(Duration::from_secs(60)), n, report));
                 return false;
             }
             self.hosts[n].balancers.reported_at = self.now;
-            self.hosts[n].tells = Some((self.send_report(n, &told), news));
+            self.hosts[n].report_in_flight = Some((self.send_report(n, &report), news));
         }
         let host = &mut self.hosts[n];
-        if let Some(answer) = host.tells.as_ref().and_then(|(number, _)| self.answers.remove(number))
-            && let Some((_, told)) = host.tells.take().filter(|_| answer.status != 503)
+        if let Some(answer) =
+            host.report_in_flight.as_ref().and_then(|(number, _)| self.answers.remove(number))
+            && let Some((_, report)) = host.report_in_flight.take().filter(|_| answer.status != 503)
         {
             assert!(answer.status < 300, "{}", answer.value());
             host.balancers.isolation.acknowledged(host.balancers.reported_at);
             if !host.sequence.acknowledge(&answer.body) {
                 return true;
             }
-            host.facts_told = true;
-            host.news.retain(|_, seen| !told.servers.contains(seen));
-            host.balancers.acknowledge(&told);
+            host.facts_reported = true;
+            host.news.retain(|_, observed| !report.servers.contains(observed));
+            host.balancers.acknowledge(&report);
         }
         false
     }
@@ -718,9 +732,9 @@ impl World {
                     Some(mirror) => (
                         Method::Post,
                         "sync".to_owned(),
-                        json!(mirror.request(&h.wanted.version, Vec::new())),
+                        json!(mirror.request(&h.desired.version, Vec::new())),
                     ),
-                    None => (Method::Get, format!("state?version={}", h.wanted.version), Value::Null),
+                    None => (Method::Get, format!("state?version={}", h.desired.version), Value::Null),
                 };
                 let (path, secret) = (format!("/compute/agents/{}/{path}", h.name), h.secret.clone());
                 self.send(method, &path, &secret, "", &body)
@@ -733,30 +747,30 @@ impl World {
             return;
         }
         assert_eq!(answer.status, 200, "{}", answer.value());
-        let mut wanted: Wanted = match &mut self.hosts[n].mirror {
+        let mut desired: DesiredHostState = match &mut self.hosts[n].mirror {
             Some(mirror) => {
                 let response: SyncResponse = serde_json::from_slice(&answer.body).unwrap();
                 mirror.apply(response.update.expect("nobody asks questions here")).unwrap()
             }
             None => serde_json::from_slice(&answer.body).unwrap(),
         };
-        if !self.hosts[n].balancers.admit(self.now, &wanted) {
+        if !self.hosts[n].balancers.admit(self.now, &desired) {
             return;
         }
-        if self.forgets_role && self.hosts[n].wanted.version.is_empty() {
-            for s in &mut wanted.servers {
+        if self.forgets_role && self.hosts[n].desired.version.is_empty() {
+            for s in &mut desired.servers {
                 s.migration.take_if(|m| m.role == Role::Source && m.phase != Phase::Preparing);
             }
         }
         if self.fences.confirms_blindly {
-            let removals = wanted.servers.extract_if(.., |s| s.wish == u64::MAX);
-            self.hosts[n].news.extend(removals.map(|s| (s.id.clone(), Seen::as_desired(&s))));
+            let removals = desired.servers.extract_if(.., |s| s.revision == u64::MAX);
+            self.hosts[n].news.extend(removals.map(|s| (s.id.clone(), ObservedServer::as_desired(&s))));
         }
         let takes =
-            if wanted.network.balancers.is_empty() { Duration::ZERO } else { self.dice.up_to(3 * STEP) };
-        self.hosts[n].balancers.desire(self.now + takes, &wanted.network.balancers);
-        self.hosts[n].wanted.clone_from(&wanted);
-        agent.wanted(self.now, wanted);
+            if desired.network.balancers.is_empty() { Duration::ZERO } else { self.rng.up_to(3 * STEP) };
+        self.hosts[n].balancers.desire(self.now + takes, &desired.network.balancers);
+        self.hosts[n].desired.clone_from(&desired);
+        agent.set_desired(self.now, desired);
     }
 }
 
@@ -768,5 +782,5 @@ fn volume_id(volume: &cloud_core::storage::Location) -> &str {
 fn keep_secret(fake: &mut Fake, now: Duration) {
     let value = libvirt_core::Hidden::new(b"key".to_vec());
     let secret = Secret { uuid: SECRET, kind: SecretKind::Ceph, usage: "ceph".into(), value, on_disk: true };
-    fake.ask(now, OWN_TICKET, Order::Keep(secret));
+    fake.submit(now, OWN_TICKET, VirtCommand::Keep(secret));
 }

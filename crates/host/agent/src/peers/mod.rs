@@ -19,9 +19,9 @@ pub use sockets::Sockets;
 use crate::folder::Folder;
 use anyhow::Context;
 use handover::Handover;
-use host_state::Wanted;
+use host_state::DesiredHostState;
 use host_state::migration::{Endpoint, Migration, PeerRequest, PeerResponse, Role};
-use libvirt::core::{Fault, MigrationStep, Order, Outcome, Ticket};
+use libvirt::core::{Fault, MigrationStep, Outcome, Ticket, VirtCommand};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -142,14 +142,14 @@ impl Peers {
     }
 
     /// Follows the desired state.
-    pub fn update(&self, wanted: &Wanted) {
+    pub fn update(&self, desired: &DesiredHostState) {
         let mut old = self.0.parties.take();
-        for s in &wanted.servers {
+        for s in &desired.servers {
             let (Some(migration), Ok(server)) = (&s.migration, s.id.parse()) else { continue };
             let party = old.remove(&migration.id).unwrap_or_else(|| {
-                let tracked = hostnet::tracked_taps(&wanted.network);
+                let tracked = hostnet::tracked_taps(&desired.network);
                 let cards: Vec<String> = s.ports.iter().map(|p| p.tap.clone()).collect();
-                let subports = hostnet::subport_taps(&wanted.network, &cards);
+                let subports = hostnet::subport_taps(&desired.network, &cards);
                 let taps = cards.into_iter().chain(subports).filter(|tap| tracked.contains(tap)).collect();
                 let (idle, finished, waiting, is_over) = Default::default();
                 Rc::new(Party {
@@ -188,8 +188,10 @@ impl Peers {
     }
 
     /// Does this side's share of an order before libvirt gets it. With an outcome, libvirt need not get it.
-    pub fn before(&self, ticket: Ticket, order: &mut Order) -> anyhow::Result<Option<Outcome>> {
-        let (Some(sockets), Order::Migrate(server, step)) = (&self.0.sockets, order) else { return Ok(None) };
+    pub fn before(&self, ticket: Ticket, command: &mut VirtCommand) -> anyhow::Result<Option<Outcome>> {
+        let (Some(sockets), VirtCommand::Migrate(server, step)) = (&self.0.sockets, command) else {
+            return Ok(None);
+        };
         let party = |role| {
             let is_it = |party: &&Rc<Party>| party.server == *server && party.migration.borrow().role == role;
             self.0.parties.borrow().values().find(is_it).cloned().context("the migration is over")

@@ -40,12 +40,15 @@ impl Host {
             "hard": false, "vcpus": 1, "memory_mib": 1, "disks": [], "ports": [],
             "guest": host_state::Guest::default(), "migration": migration,
         });
-        peers.update(&Wanted { servers: vec![serde_json::from_value(server).unwrap()], ..Wanted::default() });
+        peers.update(&DesiredHostState {
+            servers: vec![serde_json::from_value(server).unwrap()],
+            ..DesiredHostState::default()
+        });
         Host { peers, events, dir, migration }
     }
 
     /// A path that libvirt gets, as this process sees it.
-    fn seen(&self, socket: &str) -> std::path::PathBuf {
+    fn local_path(&self, socket: &str) -> std::path::PathBuf {
         self.dir.path().join(Path::new(socket).strip_prefix("/run/libvirt").unwrap())
     }
 
@@ -95,8 +98,8 @@ async fn only_the_source_of_a_migration_reaches_its_target() {
         target.peers.respond(number, PeerResponse::Arrived);
         assert_eq!(source.response().await, Ok(PeerResponse::Arrived));
 
-        target.peers.update(&Wanted::default());
-        source.peers.update(&Wanted::default());
+        target.peers.update(&DesiredHostState::default());
+        source.peers.update(&DesiredHostState::default());
         source.request(right, "m");
         assert_eq!(source.response().await, Ok(PeerResponse::Unknown));
     })
@@ -109,14 +112,16 @@ async fn memory_and_console_pass_until_perform_fails() {
         std::fs::write(source.peers.0.folder.console(SERVER), "login:").unwrap();
         let socket = target.peers.0.sockets.as_ref().unwrap().incoming(DOMAIN).unwrap();
         target.peers.0.parties.borrow()["m"].waiting.set(Some(DOMAIN.into()));
-        let listener = UnixListener::bind(target.seen(&socket)).unwrap();
+        let listener = UnixListener::bind(target.local_path(&socket)).unwrap();
         let step = MigrationStep::Perform { cookie: String::new(), socket: String::new() };
-        let mut order = Order::Migrate(SERVER, step);
-        assert!(target.peers.before(1, &mut order).is_err(), "a target sends nothing");
-        source.peers.before(1, &mut order).unwrap();
-        let Order::Migrate(_, MigrationStep::Perform { socket, .. }) = order else { panic!("{order:?}") };
+        let mut command = VirtCommand::Migrate(SERVER, step);
+        assert!(target.peers.before(1, &mut command).is_err(), "a target sends nothing");
+        source.peers.before(1, &mut command).unwrap();
+        let VirtCommand::Migrate(_, MigrationStep::Perform { socket, .. }) = command else {
+            panic!("{command:?}")
+        };
 
-        let mut sender = UnixStream::connect(source.seen(&socket)).await.unwrap();
+        let mut sender = UnixStream::connect(source.local_path(&socket)).await.unwrap();
         let (mut receiver, _) = listener.accept().await.unwrap();
         let memory: Vec<u8> = (0..1_000_003_u32).map(|n| (n % 251) as u8).collect();
         let mut arrived = vec![0; memory.len()];
@@ -136,7 +141,7 @@ async fn memory_and_console_pass_until_perform_fails() {
 async fn a_guest_that_was_handed_over_before_a_power_cut_has_arrived() {
     with_hosts(async |_, target| {
         let file = target.peers.0.folder.handover(SERVER);
-        let before = |step| target.peers.before(1, &mut Order::Migrate(SERVER, step)).unwrap();
+        let before = |step| target.peers.before(1, &mut VirtCommand::Migrate(SERVER, step)).unwrap();
         let finish = || MigrationStep::Finish { name: DOMAIN.into(), cookie: String::new(), paused: false };
         let reboot = || std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + "0").unwrap();
         assert_eq!(before(MigrationStep::Discard), None);

@@ -136,12 +136,12 @@ fn only_the_config_drive_has_the_root_password() {
 fn tagged_devices_are_told_until_they_leave() {
     let devices = |server: &Server| meta_data(server, &SEED, None)["devices"].take();
     let mut server = server();
-    let told = devices(&server);
-    assert_eq!((&told[0]["mac"], &told[0]["tags"]), (&json!("fa:16:3e:00:00:01"), &json!(["front"])));
-    assert_eq!((&told[1]["path"], told[1].get("serial")), (&json!("/dev/vdb"), None));
-    assert_eq!((&told[2]["bus"], &told[2]["serial"]), (&json!("pci"), &json!("v")));
+    let listed = devices(&server);
+    assert_eq!((&listed[0]["mac"], &listed[0]["tags"]), (&json!("fa:16:3e:00:00:01"), &json!(["front"])));
+    assert_eq!((&listed[1]["path"], listed[1].get("serial")), (&json!("/dev/vdb"), None));
+    assert_eq!((&listed[2]["bus"], &listed[2]["serial"]), (&json!("pci"), &json!("v")));
     (server.ports[0].leaves, server.disks[3].leaves) = (true, true);
-    assert_eq!(devices(&server), json!([told[1]]));
+    assert_eq!(devices(&server), json!([listed[1]]));
 }
 
 #[test]

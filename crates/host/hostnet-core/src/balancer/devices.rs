@@ -1,11 +1,11 @@
 //! The interfaces and routes of a balancer's namespace, as lines for `ip -force -batch`.
 //!
-//! They are no [`Thing`](crate::things::Thing)s: those are compared with the kernel as a whole, at a cost
+//! They are no [`KernelObject`](crate::things::Thing)s: those are compared with the kernel as a whole, at a cost
 //! that grows with the host's namespaces. Here each line may be repeated, and nothing is read.
 
 use super::{Balancer, Interface};
 use crate::plan::Plan;
-use crate::{names, things};
+use crate::{kernel_objects, names};
 use core::net::IpAddr;
 use std::fmt::Write;
 
@@ -30,23 +30,23 @@ pub struct Link {
 /// `None`: the host lacks one of the networks.
 pub fn links(plan: &Plan, balancer: &Balancer) -> Option<Vec<Link>> {
     let link = |interface: &Interface| {
-        let leg = &interface.leg;
-        let network = plan.networks.iter().find(|n| n.id == leg.network)?;
-        let bridge = things::bridge_of(network);
-        let outer = names::balancer_leg(&leg.port, bridge == names::bridge(&network.id));
-        let inner = names::inner_leg(&leg.port);
+        let endpoint = &interface.endpoint;
+        let network = plan.networks.iter().find(|n| n.id == endpoint.network)?;
+        let bridge = kernel_objects::bridge_of(network);
+        let outer = names::balancer_veth(&endpoint.port, bridge == names::bridge(&network.id));
+        let inner = names::router_inner_veth(&endpoint.port);
         Some(Link { interface: interface.clone(), outer, inner, bridge, mtu: network.mtu })
     };
     balancer.interfaces.iter().map(link).collect()
 }
 
 /// The lines for the host. `present` has the namespace's devices.
-pub fn outer(space: &str, links: &[Link], present: &[String]) -> String {
+pub fn outer(netns: &str, links: &[Link], present: &[String]) -> String {
     let mut t = String::new();
     for Link { interface, outer, inner, bridge, mtu } in links {
         if !present.contains(inner) {
-            let (own, mac) = (names::host_mac(outer), &interface.leg.mac);
-            let peer = format!("peer name {inner} address {mac} netns {space}");
+            let (own, mac) = (names::host_mac(outer), &interface.endpoint.mac);
+            let peer = format!("peer name {inner} address {mac} netns {netns}");
             let _ = writeln!(t, "link add name {outer} address {own} type veth {peer}");
             let _ = writeln!(t, "link set dev {outer} addrgenmode none");
         }
@@ -61,7 +61,7 @@ pub fn inner(links: &[Link], is_v6: bool) -> String {
     for (number, Link { interface, inner, mtu, .. }) in links.iter().enumerate() {
         let is_of_family = |address: IpAddr| address.is_ipv6() == is_v6;
         let _ = writeln!(t, "link set dev {inner} mtu {mtu} up");
-        for address in interface.leg.ips.iter().filter(|net| is_of_family(net.addr())) {
+        for address in interface.endpoint.ips.iter().filter(|net| is_of_family(net.addr())) {
             let _ = writeln!(t, "address replace {address} dev {inner}{}", if is_v6 { " nodad" } else { "" });
             let routes = || interface.routes.iter().filter(|route| is_of_family(route.via));
             let mut route = |to: String, table: &str| {
@@ -78,7 +78,7 @@ pub fn inner(links: &[Link], is_v6: bool) -> String {
             }
         }
         // Setting a MAC address makes the kernel announce the device's addresses.
-        let _ = writeln!(t, "link set dev {inner} address {}", interface.leg.mac);
+        let _ = writeln!(t, "link set dev {inner} address {}", interface.endpoint.mac);
     }
     t
 }

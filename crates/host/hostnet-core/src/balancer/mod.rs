@@ -14,7 +14,7 @@ pub mod retry;
 pub mod rules;
 pub mod settings;
 
-use crate::plan::{Leg, Way};
+use crate::plan::{Route, RouterInterface};
 use core::net::IpAddr;
 use health::{Probe, ProxyHeader};
 use serde::{Deserialize, Serialize};
@@ -62,9 +62,10 @@ pub struct Item<T> {
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Interface {
     /// The port.
-    pub leg: Leg,
+    #[serde(rename = "leg")]
+    pub endpoint: RouterInterface,
     /// The routes that lead through it.
-    pub routes: Vec<Way>,
+    pub routes: Vec<Route>,
 }
 
 /// Whether members pass their monitor, by their ids. One that has not been probed yet is missing.
@@ -197,12 +198,12 @@ impl Balancer {
             all.iter().map(|item| &item.id)
         }
         let is_id = |id: &String| id.len() == 36 && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
-        let legs = || self.interfaces.iter().map(|interface| &interface.leg);
+        let endpoints = || self.interfaces.iter().map(|interface| &interface.endpoint);
         let items = ids(&self.listeners).chain(ids(&self.pools)).chain(ids(&self.members));
         let cookies = self.pools.iter().filter_map(|p| p.settings.persistence.as_ref()?.cookie_name.as_ref());
         let keys = self.rules.iter().filter_map(|rule| rule.settings.key.as_ref());
-        items.chain(legs().map(|leg| &leg.port)).chain([&self.id]).all(is_id)
-            && legs().all(|leg| crate::mac::bytes(&leg.mac).is_some())
+        items.chain(endpoints().map(|endpoint| &endpoint.port)).chain([&self.id]).all(is_id)
+            && endpoints().all(|endpoint| crate::mac::bytes(&endpoint.mac).is_some())
             && cookies.chain(keys).all(|name| settings::is_token(name))
     }
 }

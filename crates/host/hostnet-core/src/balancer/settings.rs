@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Enums whose values have Octavia's words.
-macro_rules! words {
+macro_rules! string_enum {
     ($($name:ident { $($value:ident = $word:literal,)* })*) => {$(
         #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum $name { $(#[serde(rename = $word)] $value,)* }
@@ -22,7 +22,7 @@ macro_rules! words {
     )*};
 }
 
-words! {
+string_enum! {
     Protocol { Tcp = "TCP", Udp = "UDP", Http = "HTTP", Https = "HTTPS", Proxy = "PROXY", ProxyV2 = "PROXYV2", }
     Algorithm {
         RoundRobin = "ROUND_ROBIN", LeastConnections = "LEAST_CONNECTIONS", SourceIp = "SOURCE_IP",

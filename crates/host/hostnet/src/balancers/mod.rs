@@ -68,10 +68,10 @@ async fn work<T: Send + 'static>(
 }
 
 /// Keeps one balancer as it is desired, and removes it when it is `None`.
-async fn keep(id: String, space: String, mut desired: watch::Receiver<Option<Desired>>, reporter: Reporter) {
-    let (mut namespace, mut reported) = (Namespace::new(&space), None::<Report>);
+async fn keep(id: String, netns: String, mut desired: watch::Receiver<Option<Desired>>, reporter: Reporter) {
+    let (mut namespace, mut reported) = (Namespace::new(&netns), None::<Report>);
     let (health, mut health_changes) = watch::channel(Health::new());
-    let mut probes = Probes::new(space, health);
+    let mut probes = Probes::new(netns, health);
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks.tick().await;
@@ -105,12 +105,12 @@ async fn keep(id: String, space: String, mut desired: watch::Receiver<Option<Des
 
 /// Removes the balancers that an earlier process has left, except these.
 pub fn sweep(tag: &str, kept: &[String]) -> Result<(), crate::Failure> {
-    let prefix = names::balancer_space(tag, "");
-    let spaces = std::fs::read_dir("/run/netns").into_iter().flatten().flatten();
-    let spaces = spaces.filter_map(|entry| entry.file_name().into_string().ok());
+    let prefix = names::balancer_netns(tag, "");
+    let namespaces = std::fs::read_dir("/run/netns").into_iter().flatten().flatten();
+    let namespaces = namespaces.filter_map(|entry| entry.file_name().into_string().ok());
     let is_stale =
-        |space: &String| space.strip_prefix(&prefix).is_some_and(|id| !kept.iter().any(|k| k == id));
-    spaces.filter(is_stale).try_for_each(|space| Namespace::new(&space).remove())
+        |netns: &String| netns.strip_prefix(&prefix).is_some_and(|id| !kept.iter().any(|k| k == id));
+    namespaces.filter(is_stale).try_for_each(|netns| Namespace::new(&netns).remove())
 }
 
 impl Balancers {
@@ -144,7 +144,8 @@ impl Balancers {
     pub fn update(&mut self, plan: &Plan, balancers: Vec<Balancer>, is_refused: impl Fn(&str) -> bool) {
         let mut indexes = BTreeMap::new();
         for balancer in balancers {
-            let is_safe = !balancer.interfaces.iter().any(|interface| is_refused(&interface.leg.network));
+            let is_safe =
+                !balancer.interfaces.iter().any(|interface| is_refused(&interface.endpoint.network));
             let (id, links) = (balancer.id.clone(), links(plan, &balancer).filter(|_| is_safe));
             let index =
                 |l: &Link| *indexes.entry(l.bridge.clone()).or_insert_with(|| devices::index(&l.bridge).ok());
@@ -154,9 +155,9 @@ impl Balancers {
                 Some((desired, _)) if *desired.borrow() == new => {}
                 Some((desired, _)) => drop(desired.send_replace(new)),
                 None => {
-                    let (space, (sender, receiver)) =
-                        (names::balancer_space(&self.tag, &id), watch::channel(new));
-                    let task = spawn_local(keep(id.clone(), space, receiver, self.reporter.clone()));
+                    let (netns, (sender, receiver)) =
+                        (names::balancer_netns(&self.tag, &id), watch::channel(new));
+                    let task = spawn_local(keep(id.clone(), netns, receiver, self.reporter.clone()));
                     self.running.insert(id, (sender, task));
                 }
             }

@@ -2,8 +2,8 @@
 
 use super::Desired;
 use super::proxy::{self, Proxy};
+use crate::netns::inside;
 use crate::program::{Failure, run};
-use crate::space::inside;
 use hostnet_core::balancer::devices::{self, Link};
 use hostnet_core::balancer::{Balancer, Health, Report, Stats, counters, retry, rules};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -135,7 +135,8 @@ impl Known {
 
 fn configure(links: &[Link]) -> Result<(), Failure> {
     for (flag, is_v6) in [("-4", false), ("-6", true)] {
-        if links.iter().flat_map(|link| &link.interface.leg.ips).any(|net| net.addr().is_ipv6() == is_v6) {
+        if links.iter().flat_map(|link| &link.interface.endpoint.ips).any(|net| net.addr().is_ipv6() == is_v6)
+        {
             run("ip", &[flag, "-force", "-batch", "-"], &devices::inner(links, is_v6), false)?;
         }
     }
@@ -188,8 +189,8 @@ impl Namespace {
             self.known = Known { proxy: Proxy::absent(), ..Known::default() };
             run("ip", &["netns", "add", &self.name], "", false)?;
         }
-        let wanted = Some((links.to_vec(), desired.bridges.clone()));
-        if self.known.links != wanted {
+        let desired_state = Some((links.to_vec(), desired.bridges.clone()));
+        if self.known.links != desired_state {
             // The rules come before the devices, so that nothing passes unfiltered.
             let present = self.inside(|known| {
                 known.load_rules(balancer, health, is_new)?;
@@ -201,7 +202,7 @@ impl Namespace {
             })?;
             run("ip", &["-batch", "-"], &devices::outer(&self.name, links, &present), false)?;
             self.inside(|_| configure(links))?;
-            self.known.links = wanted;
+            self.known.links = desired_state;
         }
         self.inside(|known| {
             // A listener that changes from the rules to the proxy finds that running. If the proxy fails, the

@@ -1,6 +1,6 @@
 //! [`Probes`]: a balancer's monitors. They probe from its namespace, so they see what its traffic does.
 
-use crate::space::inside;
+use crate::netns::inside;
 use hostnet_core::balancer::health::{Probe, STATUS_BYTES, Tracker};
 use hostnet_core::balancer::settings::MonitorType;
 use hostnet_core::balancer::{Balancer, Health};
@@ -25,7 +25,7 @@ const SPACING: Duration = Duration::from_millis(1);
 static HOSTS_TURN: Mutex<()> = Mutex::const_new(());
 
 struct Shared {
-    space: String,
+    netns: String,
     health: watch::Sender<Health>,
     permits: Semaphore,
     turn: Mutex<()>,
@@ -67,7 +67,7 @@ fn receive_errors(socket: &Socket, is_v6: bool) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-fn open(space: &str, kind: MonitorType, to: SocketAddr) -> io::Result<Socket> {
+fn open(netns: &str, kind: MonitorType, to: SocketAddr) -> io::Result<Socket> {
     let (kind, protocol) = match kind {
         MonitorType::Tcp | MonitorType::Http | MonitorType::Https | MonitorType::TlsHello => {
             (Type::STREAM, Protocol::TCP)
@@ -75,7 +75,7 @@ fn open(space: &str, kind: MonitorType, to: SocketAddr) -> io::Result<Socket> {
         MonitorType::Udp => (Type::DGRAM, Protocol::UDP),
         MonitorType::Ping => (Type::DGRAM, if to.is_ipv6() { Protocol::ICMPV6 } else { Protocol::ICMPV4 }),
     };
-    let socket = inside(space, || Socket::new(Domain::for_address(to), kind.nonblocking(), Some(protocol)))?;
+    let socket = inside(netns, || Socket::new(Domain::for_address(to), kind.nonblocking(), Some(protocol)))?;
     if protocol == Protocol::UDP {
         receive_errors(&socket, to.is_ipv6())?;
     }
@@ -145,7 +145,7 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
         ticks.tick().await;
         let _permit = shared.permits.acquire().await;
         await_turn(&shared.turn).await;
-        let socket = match open(&shared.space, monitor.kind, probe.to) {
+        let socket = match open(&shared.netns, monitor.kind, probe.to) {
             Ok(socket) => socket,
             // The host's own trouble says nothing about the member.
             Err(e) => {
@@ -165,16 +165,16 @@ async fn monitor(shared: Rc<Shared>, member: String, probe: Probe) {
 }
 
 impl Probes {
-    pub fn new(space: String, health: watch::Sender<Health>) -> Probes {
-        let shared = Shared { space, health, permits: Semaphore::new(OPEN_MAX), turn: Mutex::new(()) };
+    pub fn new(netns: String, health: watch::Sender<Health>) -> Probes {
+        let shared = Shared { netns, health, permits: Semaphore::new(OPEN_MAX), turn: Mutex::new(()) };
         Probes { shared: Rc::new(shared), tasks: BTreeMap::new() }
     }
 
     /// Ends the probes that have changed. A member without a monitor loses its health.
     pub fn retain(&mut self, balancer: &Balancer) {
-        let wanted = balancer.probes();
-        self.tasks.retain(|id, task| wanted.get(id) == Some(&task.probe));
-        self.shared.health.send_modify(|health| health.retain(|id, _| wanted.contains_key(id)));
+        let desired = balancer.probes();
+        self.tasks.retain(|id, task| desired.get(id) == Some(&task.probe));
+        self.shared.health.send_modify(|health| health.retain(|id, _| desired.contains_key(id)));
     }
 
     /// Starts those that are missing. The namespace must have its devices.
@@ -221,7 +221,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_balancer_does_not_hold_up_a_small_one() {
-        let order = turns(&[20, 1]).await;
-        assert!(order[..3].contains(&1), "{order:?}");
+        let command = turns(&[20, 1]).await;
+        assert!(command[..3].contains(&1), "{command:?}");
     }
 }

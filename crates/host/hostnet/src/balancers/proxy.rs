@@ -100,7 +100,7 @@ fn start(configuration: &str) -> Result<(), Failure> {
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stderr);
         let alert = text.lines().find_map(|line| Some(line.strip_prefix("[ALERT]")?.split_once(" : ")?.1));
-        return Err(Failure::Refused { program: PROGRAM, says: alert.unwrap_or(&text).to_owned() });
+        return Err(Failure::Refused { program: PROGRAM, message: alert.unwrap_or(&text).to_owned() });
     }
 
     if !surplus.is_empty() {
@@ -122,7 +122,7 @@ impl Proxy {
     }
 
     /// Reads the process's counters. If it is gone, it must be started again.
-    fn look(&mut self) {
+    fn read_counters(&mut self) {
         match command(proxy::SHOW_FRONTENDS) {
             Ok(answer) => {
                 let ([sums, last], now) = (&mut self.errors, proxy::request_errors(&answer));
@@ -140,18 +140,18 @@ impl Proxy {
 
     pub fn apply(&mut self, balancer: &Balancer, health: &Health) -> Result<(), Failure> {
         if matches!(self.running, Some(Some(_))) {
-            self.look();
+            self.read_counters();
         }
-        let wanted = proxy::configuration(balancer);
-        if self.running.as_ref() != Some(&wanted) {
-            match &wanted {
+        let desired = proxy::configuration(balancer);
+        if self.running.as_ref() != Some(&desired) {
+            match &desired {
                 Some(configuration) => start(&proxy::with_health(configuration, health))?,
                 None if balancer.listeners.is_empty() => end_all(),
                 // nftables takes the new connections. The old ones are served to their end.
                 None => send_signal(&processes(), Signal::USR1),
             }
             self.errors[0].retain(|id, _| balancer.listeners.iter().any(|listener| listener.id == *id));
-            (self.running, self.health, self.errors[1]) = (Some(wanted), health.clone(), BTreeMap::new());
+            (self.running, self.health, self.errors[1]) = (Some(desired), health.clone(), BTreeMap::new());
         }
         for some in proxy::commands(balancer, &self.health, health).chunks(COMMANDS_MAX) {
             command(&some.join(";")).map_err(failed(PROGRAM))?;

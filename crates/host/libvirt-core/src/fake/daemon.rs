@@ -13,13 +13,13 @@ use crate::calls::{
     Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetSecret, Shutdown, Statistics, Suspend,
     Undefine, UndefineSecret, XML_INACTIVE,
 };
+use crate::command::State;
 use crate::event::{Event, Lifecycle};
 use crate::frame::Request;
-use crate::order::State;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::values::{BlockInfo, DomainRef, Param, Record, SecretRef, Value};
 use crate::xdr;
-use crate::xml::{DeviceName, Element, Seen};
+use crate::xml::{DeviceName, Element, ObservedDomain};
 use block_copy::BlockCopyJob;
 use bytes::Bytes;
 use migration::Job;
@@ -142,7 +142,7 @@ fn devices(domain: &mut Element) -> Option<&mut Vec<Element>> {
 
 fn name_of(device: &Element) -> Option<DeviceName> {
     let domain = Element::new("domain").holding([Element::new("devices").holding([device.clone()])]);
-    Seen::of(&domain).devices.pop().map(|d| d.name)
+    ObservedDomain::of(&domain).devices.pop().map(|d| d.name)
 }
 
 /// Gives disks and network cards their aliases, as libvirt does when they are plugged in.
@@ -236,7 +236,7 @@ impl Daemon {
                     guest.defined = None;
                 }
                 self.saved.remove(&call.domain.uuid);
-                self.tell(call.domain.uuid, Lifecycle::Undefined);
+                self.push_event(call.domain.uuid, Lifecycle::Undefined);
                 self.guests.retain(|_, g| g.defined.is_some() || g.live.is_some());
                 Ok(())
             }),
@@ -268,7 +268,11 @@ impl Daemon {
             }),
             DetachAlias::NUMBER => answer(request, |call: DetachAlias| {
                 let live = self.live(call.domain.uuid)?;
-                if !Seen::of(&live.xml).devices.iter().any(|d| d.alias.as_ref() == Some(&call.alias)) {
+                if !ObservedDomain::of(&live.xml)
+                    .devices
+                    .iter()
+                    .any(|d| d.alias.as_ref() == Some(&call.alias))
+                {
                     return refuse(ErrorNumber::INTERNAL_ERROR, "no device found with this alias");
                 }
                 live.leaving.insert(call.alias.clone());
@@ -350,7 +354,7 @@ impl Daemon {
         }
     }
 
-    fn tell(&mut self, uuid: Uuid, what: Lifecycle) {
+    fn push_event(&mut self, uuid: Uuid, what: Lifecycle) {
         if let Ok(domain) = self.by_uuid(uuid) {
             self.events.push(Event::Lifecycle(domain, what));
         }
@@ -372,7 +376,7 @@ impl Daemon {
         }
         let guest = self.guests.entry(uuid).or_insert_with(|| Guest { name, defined: None, live: None });
         guest.defined = Some(xml);
-        self.tell(uuid, Lifecycle::Defined);
+        self.push_event(uuid, Lifecycle::Defined);
         self.by_uuid(uuid)
     }
 
@@ -392,17 +396,17 @@ impl Daemon {
         };
         self.started += 1;
         name_devices(&mut xml);
-        for screen in devices(&mut xml).into_iter().flatten().filter(|d| d.name == "graphics") {
-            let (name, place) = match screen.attribute("autoport") {
+        for graphics in devices(&mut xml).into_iter().flatten().filter(|d| d.name == "graphics") {
+            let (name, address) = match graphics.attribute("autoport") {
                 Some(_) => ("port", (VNC_PORT + self.started).to_string()),
                 None => ("socket", format!("/var/lib/libvirt/qemu/{uuid}/vnc.sock")),
             };
-            screen.attributes.retain(|(other, _)| other != name);
-            screen.attributes.push((name.to_owned(), place));
+            graphics.attributes.retain(|(other, _)| other != name);
+            graphics.attributes.push((name.to_owned(), address));
         }
         let live = Live { id: self.started, xml, is_paused: flags & START_PAUSED != 0, ..Live::default() };
         self.guests.entry(uuid).and_modify(|guest| guest.live = Some(live));
-        self.tell(uuid, Lifecycle::Started);
+        self.push_event(uuid, Lifecycle::Started);
         self.by_uuid(uuid)
     }
 
@@ -412,14 +416,14 @@ impl Daemon {
             if let Some(guest) = self.guests.get_mut(&uuid) {
                 guest.live = None;
             }
-            self.tell(uuid, Lifecycle::Stopped);
+            self.push_event(uuid, Lifecycle::Stopped);
             self.guests.retain(|_, g| g.defined.is_some() || g.live.is_some());
         }
     }
 
     fn halt(&mut self, uuid: Uuid, pause: bool) -> Result<(), Refusal> {
         self.live(uuid)?.is_paused = pause;
-        self.tell(uuid, if pause { Lifecycle::Suspended } else { Lifecycle::Resumed });
+        self.push_event(uuid, if pause { Lifecycle::Suspended } else { Lifecycle::Resumed });
         Ok(())
     }
 
@@ -464,8 +468,8 @@ impl Daemon {
     }
 
     fn source(&mut self, uuid: Uuid, disk: String) -> Result<String, Refusal> {
-        let seen = Seen::of(&self.live(uuid)?.xml);
-        let found = seen.device(&DeviceName::Disk(disk)).map(|d| d.source.clone());
+        let observed = ObservedDomain::of(&self.live(uuid)?.xml);
+        let found = observed.device(&DeviceName::Disk(disk)).map(|d| d.source.clone());
         found.map_or_else(|| refuse(ErrorNumber::INVALID_ARG, "invalid path, not assigned to domain"), Ok)
     }
 

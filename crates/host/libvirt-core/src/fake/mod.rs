@@ -7,22 +7,22 @@
 mod daemon;
 
 use crate::calls::{MigrateFinish, MigratePerform, MigratePrepare, Procedure};
+use crate::command::{Hypervisor, Report, Ticket, VirtCommand};
 use crate::frame::Request;
-use crate::jobs::{JobCall, Jobs, Manner};
+use crate::jobs::{JobCall, JobTimeouts, Jobs};
 use crate::link::CallError;
-use crate::order::{Hypervisor, Order, Report, Ticket};
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::xdr;
 use daemon::{Act, Daemon, SLICE_TIME};
 pub use daemon::{Machine, Writer};
-use dice::Dice;
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
 /// How well things go.
 #[derive(Clone, Copy, Debug)]
-pub struct Temper {
+pub struct FaultProfile {
     /// A call takes up to so long.
     pub call: Duration,
     /// A guest needs up to so long to let go of a device, or to shut down.
@@ -35,9 +35,9 @@ pub struct Temper {
     pub deaf: u64,
 }
 
-impl Temper {
+impl FaultProfile {
     /// Nothing goes wrong.
-    pub const GOOD: Temper = Temper {
+    pub const GOOD: FaultProfile = FaultProfile {
         call: Duration::from_millis(20),
         guest: Duration::from_secs(2),
         refused: 0,
@@ -45,7 +45,7 @@ impl Temper {
         deaf: 0,
     };
     /// Much goes wrong, and all of it passes.
-    pub const BAD: Temper = Temper { refused: 50, lost: 50, deaf: 300, ..Temper::GOOD };
+    pub const BAD: FaultProfile = FaultProfile { refused: 50, lost: 50, deaf: 300, ..FaultProfile::GOOD };
 }
 
 #[derive(Debug)]
@@ -60,8 +60,8 @@ enum Due {
 pub struct Fake {
     jobs: Jobs,
     daemon: Daemon,
-    dice: Dice,
-    temper: Temper,
+    rng: Rng,
+    fault_profile: FaultProfile,
     agenda: BTreeMap<(Duration, u64), Due>,
     count: u64,
     /// The next connection is on the agenda.
@@ -72,12 +72,12 @@ pub struct Fake {
 
 impl Fake {
     /// An empty host that connects at once.
-    pub fn new(seed: u64, temper: Temper, manner: Manner) -> Fake {
+    pub fn new(seed: u64, fault_profile: FaultProfile, timeouts: JobTimeouts) -> Fake {
         let mut fake = Fake {
-            jobs: Jobs::new("fake:///", manner),
+            jobs: Jobs::new("fake:///", timeouts),
             daemon: Daemon::default(),
-            dice: Dice::new(seed),
-            temper,
+            rng: Rng::new(seed),
+            fault_profile,
             agenda: BTreeMap::new(),
             count: 0,
             is_dialling: true,
@@ -88,8 +88,8 @@ impl Fake {
     }
 
     /// Changes how well things go from now on.
-    pub fn set_temper(&mut self, temper: Temper) {
-        self.temper = temper;
+    pub fn set_fault_profile(&mut self, fault_profile: FaultProfile) {
+        self.fault_profile = fault_profile;
     }
 
     /// The host loses its power, and starts anew at once: its domains are defined, and none runs.
@@ -103,17 +103,17 @@ impl Fake {
     }
 
     /// The caller's process is killed, and its orders break off. The machines go on.
-    pub fn hang_up(&mut self, now: Duration, manner: Manner) {
+    pub fn hang_up(&mut self, now: Duration, timeouts: JobTimeouts) {
         self.disconnect();
         self.agenda.retain(|_, due| matches!(due, Due::Guest(_)));
-        self.jobs = Jobs::new("fake:///", manner);
+        self.jobs = Jobs::new("fake:///", timeouts);
         self.is_dialling = true;
         self.schedule(now, Due::Connect);
     }
 
     /// libvirt's daemon is killed, and starts anew. The machines go on.
     pub fn restart_daemon(&mut self, now: Duration) {
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             self.daemon.forget_pivots();
         }
         self.disconnect();
@@ -142,7 +142,7 @@ impl Fake {
         for (at, due) in std::mem::take(&mut self.agenda) {
             match due {
                 Due::Call(_, request) if request.procedure().1 == MigrateFinish::NUMBER => {
-                    match self.dice.below(3) {
+                    match self.rng.below(3) {
                         0 => drop(self.daemon.handle(&request)),
                         1 => self.daemon.break_off_finish(&request),
                         _ => {}
@@ -152,7 +152,7 @@ impl Fake {
                 due => drop(self.agenda.insert(at, due)),
             }
         }
-        let was_complete = !std::mem::take(&mut self.performing).is_empty() && self.dice.one_in(2);
+        let was_complete = !std::mem::take(&mut self.performing).is_empty() && self.rng.one_in(2);
         self.daemon.disconnect(was_complete);
         (self.daemon.events, self.daemon.performed) = Default::default();
     }
@@ -186,7 +186,7 @@ impl Fake {
     fn dial(&mut self, now: Duration) {
         if self.jobs.is_away() && !self.is_dialling {
             self.is_dialling = true;
-            let at = now + self.dice.up_to(self.temper.guest);
+            let at = now + self.rng.up_to(self.fault_profile.guest);
             self.schedule(at, Due::Connect);
         }
     }
@@ -200,7 +200,7 @@ impl Fake {
             Due::Guest(act) => self.daemon.act(act),
             Due::Call(..) if self.jobs.is_away() => {}
             Due::Call(id, request) => {
-                let answer = if self.dice.chance(self.temper.refused) {
+                let answer = if self.rng.chance(self.fault_profile.refused) {
                     let message = "the seed wants it so".to_owned();
                     Err(Refusal { number: ErrorNumber::SYSTEM_ERROR, from: 0, message })
                 } else {
@@ -210,7 +210,7 @@ impl Fake {
                 if is_long && let Ok(call) = xdr::decode::<MigratePerform>(request.arguments()) {
                     self.performing.insert(call.domain.uuid, id);
                 }
-                if self.dice.chance(self.temper.lost) {
+                if self.rng.chance(self.fault_profile.lost) {
                     self.disconnect();
                     self.jobs.lost("the connection broke");
                 } else if !is_long {
@@ -232,8 +232,8 @@ impl Fake {
         for act in std::mem::take(&mut self.daemon.acts) {
             if matches!(act, Act::Send(_) | Act::Copy(..)) {
                 self.schedule(now + SLICE_TIME, Due::Guest(act));
-            } else if !self.dice.chance(self.temper.deaf) {
-                let at = now + self.dice.up_to(self.temper.guest);
+            } else if !self.rng.chance(self.fault_profile.deaf) {
+                let at = now + self.rng.up_to(self.fault_profile.guest);
                 self.schedule(at, Due::Guest(act));
             }
         }
@@ -242,15 +242,15 @@ impl Fake {
 
     fn take_calls(&mut self, now: Duration) {
         while let Some((id, request, _)) = self.jobs.poll_call() {
-            let at = now + self.dice.up_to(self.temper.call);
+            let at = now + self.rng.up_to(self.fault_profile.call);
             self.schedule(at, Due::Call(id, request));
         }
     }
 }
 
 impl Hypervisor for Fake {
-    fn ask(&mut self, now: Duration, ticket: Ticket, order: Order) {
-        self.jobs.ask(now, ticket, order);
+    fn submit(&mut self, now: Duration, ticket: Ticket, command: VirtCommand) {
+        self.jobs.submit(now, ticket, command);
         self.take_calls(now);
     }
 

@@ -1,16 +1,16 @@
 //! The calls behind each [`CopyStep`].
 
-use super::hand::Hand;
-use super::power::{cut, look_for, pause, state};
+use super::context::JobContext;
+use super::power::{cut, find_if_exists, pause, state};
 use crate::block_copy::{CopyState, CopyStep, DiskCopy};
 use crate::calls::{
     ABORT_ASYNC, ABORT_PIVOT, AbortBlockJob, BlockCopy, BlockJob, COPY_REUSE_EXT, COPY_TRANSIENT_JOB,
     DomainXml, MonitorCommand,
 };
-use crate::order::{Fault, State};
+use crate::command::{Fault, State};
 use crate::refusal::ErrorNumber;
 use crate::values::DomainRef;
-use crate::xml::{Device, DeviceName, Mirror, Seen};
+use crate::xml::{Device, DeviceName, Mirror, ObservedDomain};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -30,17 +30,21 @@ struct Inspected {
 
 /// The disk, or the state of a copy that has none to work on. It is found by its image, because a rescue
 /// renames a server's disks before its QEMU ends.
-async fn inspect(hand: &Hand, uuid: Uuid, copy: &DiskCopy) -> Result<Result<Inspected, CopyState>, Fault> {
-    let Some(domain) = look_for(hand, uuid).await? else { return Ok(Err(CopyState::Off)) };
-    let state = state(hand, &domain).await?;
+async fn inspect(
+    ctx: &JobContext,
+    uuid: Uuid,
+    copy: &DiskCopy,
+) -> Result<Result<Inspected, CopyState>, Fault> {
+    let Some(domain) = find_if_exists(ctx, uuid).await? else { return Ok(Err(CopyState::Off)) };
+    let state = state(ctx, &domain).await?;
     if !state.is_active() {
         return Ok(Err(CopyState::Off));
     }
-    let seen = Seen::read(&hand.call(DomainXml { domain: domain.clone(), flags: 0 }).await?)?;
-    if seen.devices.iter().any(|d| d.source == copy.to.source.name()) {
+    let observed = ObservedDomain::read(&ctx.call(DomainXml { domain: domain.clone(), flags: 0 }).await?)?;
+    if observed.devices.iter().any(|d| d.source == copy.to.source.name()) {
         return Ok(Err(CopyState::Pivoted));
     }
-    let disk = seen.devices.iter().filter(|d| d.source == copy.from).find_map(|d| match &d.name {
+    let disk = observed.devices.iter().filter(|d| d.source == copy.from).find_map(|d| match &d.name {
         DeviceName::Disk(target) => Some((target.clone(), d.mirror())),
         DeviceName::Interface(_) => None,
     });
@@ -48,47 +52,47 @@ async fn inspect(hand: &Hand, uuid: Uuid, copy: &DiskCopy) -> Result<Result<Insp
     Ok(Ok(Inspected { domain, is_paused: state == State::Paused, target, mirror }))
 }
 
-pub(super) async fn step(hand: &Hand, uuid: Uuid, copy: &DiskCopy) -> Result<CopyState, Fault> {
+pub(super) async fn step(ctx: &JobContext, uuid: Uuid, copy: &DiskCopy) -> Result<CopyState, Fault> {
     loop {
-        let disk = match inspect(hand, uuid, copy).await? {
+        let disk = match inspect(ctx, uuid, copy).await? {
             Ok(disk) => disk,
             Err(state) => return Ok(state),
         };
         let own = disk.mirror.as_ref().filter(|mirror| mirror.source == copy.to.source.name());
         match (copy.step, own) {
-            (CopyStep::Start, None) if disk.mirror.is_some() => abort(hand, &disk, 0).await?,
-            (CopyStep::Start, None) => return start(hand, disk, copy).await,
-            (_, None) => return without_job(hand, &disk, copy).await,
-            (CopyStep::Cancel, Some(_)) => return abort(hand, &disk, 0).await.map(|()| CopyState::Copying),
+            (CopyStep::Start, None) if disk.mirror.is_some() => abort(ctx, &disk, 0).await?,
+            (CopyStep::Start, None) => return start(ctx, disk, copy).await,
+            (_, None) => return without_job(ctx, &disk, copy).await,
+            (CopyStep::Cancel, Some(_)) => return abort(ctx, &disk, 0).await.map(|()| CopyState::Copying),
             (CopyStep::Pivot, Some(mirror)) if disk.is_paused => {
                 if mirror.is_ready {
-                    abort(hand, &disk, ABORT_PIVOT).await?;
+                    abort(ctx, &disk, ABORT_PIVOT).await?;
                 }
             }
             (step, Some(mirror)) => {
-                let state = progress(hand, &disk, mirror).await?;
+                let state = progress(ctx, &disk, mirror).await?;
                 if (step, state) != (CopyStep::Pivot, CopyState::Converged) {
                     return Ok(state);
                 }
-                pause(hand, uuid).await?;
+                pause(ctx, uuid).await?;
                 continue;
             }
         }
-        hand.news(hand.now() + POLL).await;
+        ctx.next_event(ctx.now() + POLL).await;
     }
 }
 
-async fn start(hand: &Hand, disk: Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
+async fn start(ctx: &JobContext, disk: Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
     // Without the second flag libvirt copies only the disks of domains that have no definition.
     let flags = COPY_REUSE_EXT | COPY_TRANSIENT_JOB;
     let xml = Device::Disk(copy.to.clone()).element().to_xml();
-    hand.call(BlockCopy { domain: disk.domain, disk: disk.target, xml, params: Vec::new(), flags }).await?;
+    ctx.call(BlockCopy { domain: disk.domain, disk: disk.target, xml, params: Vec::new(), flags }).await?;
     Ok(CopyState::Copying)
 }
 
-async fn progress(hand: &Hand, disk: &Inspected, mirror: &Mirror) -> Result<CopyState, Fault> {
+async fn progress(ctx: &JobContext, disk: &Inspected, mirror: &Mirror) -> Result<CopyState, Fault> {
     let job = BlockJob { domain: disk.domain.clone(), disk: disk.target.clone(), flags: 0 };
-    let (_, (_, (done, total))) = hand.call(job).await?;
+    let (_, (_, (done, total))) = ctx.call(job).await?;
     // Both are about 0 while QEMU clears the target and looks for what to copy.
     let has_begun = mirror.is_ready || done > 0;
     let is_converged = has_begun && total.saturating_sub(done) <= CONVERGED_BYTES;
@@ -96,9 +100,9 @@ async fn progress(hand: &Hand, disk: &Inspected, mirror: &Mirror) -> Result<Copy
 }
 
 /// Asks the job to end. It does not wait: libvirt would lock the domain for as long as the target is silent.
-async fn abort(hand: &Hand, disk: &Inspected, flags: u32) -> Result<(), Fault> {
+async fn abort(ctx: &JobContext, disk: &Inspected, flags: u32) -> Result<(), Fault> {
     let (domain, disk) = (disk.domain.clone(), disk.target.clone());
-    match hand.call(AbortBlockJob { domain, disk, flags: flags | ABORT_ASYNC }).await {
+    match ctx.call(AbortBlockJob { domain, disk, flags: flags | ABORT_ASYNC }).await {
         // It is ending, or has just ended.
         Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) || fault.is(ErrorNumber::INVALID_ARG) => {
             Ok(())
@@ -109,17 +113,17 @@ async fn abort(hand: &Hand, disk: &Inspected, flags: u32) -> Result<(), Fault> {
 
 /// A libvirt that dies right after it has told QEMU to pivot takes the job's end for a cancellation. It then
 /// shows the old image, while QEMU has the new one. Such a guest must never go on, so QEMU itself is asked.
-async fn without_job(hand: &Hand, disk: &Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
+async fn without_job(ctx: &JobContext, disk: &Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
     if !disk.is_paused || copy.step == CopyStep::Poll {
         return Ok(CopyState::NoJob);
     }
     let command = r#"{"execute":"query-block"}"#.to_owned();
-    let devices = hand.call(MonitorCommand { domain: disk.domain.clone(), command, flags: 0 }).await?;
+    let devices = ctx.call(MonitorCommand { domain: disk.domain.clone(), command, flags: 0 }).await?;
     let image = copy.to.source.name().rsplit('/').next().unwrap_or_default();
     if !names_image(&devices, image) {
         return Ok(CopyState::NoJob);
     }
-    cut(hand, disk.domain.uuid).await.map(|()| CopyState::Off)
+    cut(ctx, disk.domain.uuid).await.map(|()| CopyState::Off)
 }
 
 /// Whether QEMU's answer has this name whole: `vm-1-disk-1` is not in `vm-1-disk-10`.

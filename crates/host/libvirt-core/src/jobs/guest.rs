@@ -1,10 +1,10 @@
 //! Orders about a running guest that a client waits for: counters, its password, its file systems, an
 //! interrupt.
 
-use super::hand::Hand;
+use super::context::JobContext;
 use super::power::find;
 use crate::calls::{AgentCommand, Nmi, STATISTICS_AT_ONCE, STATISTICS_COUNTERS, Statistics};
-use crate::order::Fault;
+use crate::command::Fault;
 use crate::values::{Record, Value};
 use crate::xdr::Hidden;
 use base64::Engine;
@@ -35,10 +35,10 @@ fn devices(record: &Record, kind: &str) -> BTreeMap<String, Figures> {
     named.collect()
 }
 
-pub(super) async fn count(hand: &Hand, uuid: Uuid) -> Result<Counters, Fault> {
-    let domains = vec![find(hand, uuid).await?];
+pub(super) async fn count(ctx: &JobContext, uuid: Uuid) -> Result<Counters, Fault> {
+    let domains = vec![find(ctx, uuid).await?];
     let call = Statistics { domains, statistics: STATISTICS_COUNTERS, flags: STATISTICS_AT_ONCE };
-    let record = hand.call(call).await?.pop().ok_or(Fault::NoDomain(uuid))?;
+    let record = ctx.call(call).await?.pop().ok_or(Fault::NoDomain(uuid))?;
     let cpus = (0..).map(|n| figures(&record, &format!("vcpu.{n}.")));
     Ok(Counters {
         cpus: cpus.take_while(|figures| !figures.is_empty()).collect(),
@@ -50,29 +50,29 @@ pub(super) async fn count(hand: &Hand, uuid: Uuid) -> Result<Counters, Fault> {
 
 /// libvirt's own call for this has no timeout, so a guest could hold one of libvirt's few workers for ever.
 pub(super) async fn set_password(
-    hand: &Hand,
+    ctx: &JobContext,
     uuid: Uuid,
     user: &str,
     password: &Hidden,
 ) -> Result<(), Fault> {
-    let domain = find(hand, uuid).await?;
+    let domain = find(ctx, uuid).await?;
     let arguments =
         json!({"username": user, "password": STANDARD.encode(password.bytes()), "crypted": false});
     let command = json!({"execute": "guest-set-user-password", "arguments": arguments}).to_string();
-    hand.call(AgentCommand { domain, command, timeout: AGENT_TIMEOUT, flags: 0 }).await.map(drop)
+    ctx.call(AgentCommand { domain, command, timeout: AGENT_TIMEOUT, flags: 0 }).await.map(drop)
 }
 
 /// As with the password, libvirt's own calls have no timeout.
-pub(super) async fn freeze(hand: &Hand, uuid: Uuid, freezes: bool) -> Result<u64, Fault> {
-    let domain = find(hand, uuid).await?;
+pub(super) async fn freeze(ctx: &JobContext, uuid: Uuid, freezes: bool) -> Result<u64, Fault> {
+    let domain = find(ctx, uuid).await?;
     let command =
         json!({"execute": if freezes { "guest-fsfreeze-freeze" } else { "guest-fsfreeze-thaw" }}).to_string();
-    let answer = hand.call(AgentCommand { domain, command, timeout: 2 * AGENT_TIMEOUT, flags: 0 }).await?;
+    let answer = ctx.call(AgentCommand { domain, command, timeout: 2 * AGENT_TIMEOUT, flags: 0 }).await?;
     let answer: serde_json::Value = serde_json::from_str(&answer.unwrap_or_default()).unwrap_or_default();
     Ok(answer["return"].as_u64().unwrap_or(0))
 }
 
-pub(super) async fn interrupt(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {
-    let domain = find(hand, uuid).await?;
-    hand.call(Nmi { domain, flags: 0 }).await
+pub(super) async fn interrupt(ctx: &JobContext, uuid: Uuid) -> Result<(), Fault> {
+    let domain = find(ctx, uuid).await?;
+    ctx.call(Nmi { domain, flags: 0 }).await
 }

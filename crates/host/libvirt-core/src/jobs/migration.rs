@@ -1,14 +1,14 @@
 //! The calls behind each [`MigrationStep`].
 
-use super::hand::Hand;
-use super::power::{cut, find, look_for};
+use super::context::JobContext;
+use super::power::{cut, find, find_if_exists};
 use crate::calls::{
     AbortJob, IsPersistent, JobStatistics, MIGRATE_AUTO_CONVERGE, MIGRATE_LIVE, MIGRATE_PAUSED,
     MIGRATE_PERSIST_DEST, MigrateBegin, MigrateConfirm, MigrateFinish, MigratePerform, MigratePrepare,
     MigrationDowntime,
 };
+use crate::command::{Fault, Outcome};
 use crate::migration::MigrationStep;
-use crate::order::{Fault, Outcome};
 use crate::refusal::ErrorNumber;
 use crate::values::{Param, Record, Value};
 use crate::xml::Element;
@@ -25,74 +25,74 @@ fn uri(socket: &str) -> Param {
     text("migrate_uri", format!("unix://{socket}"))
 }
 
-pub(super) async fn step(hand: &Hand, uuid: Uuid, step: MigrationStep) -> Result<Outcome, Fault> {
+pub(super) async fn step(ctx: &JobContext, uuid: Uuid, step: MigrationStep) -> Result<Outcome, Fault> {
     match step {
         MigrationStep::Begin => {
-            let domain = find(hand, uuid).await?;
-            let (cookie, xml) = hand.call(MigrateBegin { domain, params: Vec::new(), flags: FLAGS }).await?;
+            let domain = find(ctx, uuid).await?;
+            let (cookie, xml) = ctx.call(MigrateBegin { domain, params: Vec::new(), flags: FLAGS }).await?;
             return Ok(Outcome::Begun { xml, cookie });
         }
         MigrationStep::Prepare { domain, xml, cookie, socket } => {
             let xml = domain.incoming(Element::parse(&xml)?).map_err(Fault::Precondition)?;
             let params = vec![text("destination_xml", xml.to_xml()), uri(&socket)];
-            let (cookie, _uri) = hand.call(MigratePrepare { params, cookie, flags: FLAGS }).await?;
+            let (cookie, _uri) = ctx.call(MigratePrepare { params, cookie, flags: FLAGS }).await?;
             return Ok(Outcome::Cookie(cookie));
         }
         // `PERSIST_DEST` here would send the source's definition along, with the source's paths.
         MigrationStep::Perform { cookie, socket } => {
-            let (domain, params) = (find(hand, uuid).await?, vec![uri(&socket)]);
+            let (domain, params) = (find(ctx, uuid).await?, vec![uri(&socket)]);
             let perform = MigratePerform { domain, to: None, params, cookie, flags: FLAGS };
-            return hand.call(perform).await.map(Outcome::Cookie);
+            return ctx.call(perform).await.map(Outcome::Cookie);
         }
         MigrationStep::Finish { name, cookie, paused } => {
             let flags = FLAGS | MIGRATE_PERSIST_DEST | if paused { MIGRATE_PAUSED } else { 0 };
             let params = vec![text("destination_name", name)];
-            hand.call(MigrateFinish { params, cookie, flags, cancelled: 0 }).await?;
+            ctx.call(MigrateFinish { params, cookie, flags, cancelled: 0 }).await?;
         }
-        MigrationStep::Confirm { cookie, cancelled } => confirm(hand, uuid, cookie, cancelled).await?,
+        MigrationStep::Confirm { cookie, cancelled } => confirm(ctx, uuid, cookie, cancelled).await?,
         MigrationStep::Abort => {
-            let Some(domain) = look_for(hand, uuid).await? else { return Ok(Outcome::Done) };
-            match hand.call(AbortJob { domain }).await {
+            let Some(domain) = find_if_exists(ctx, uuid).await? else { return Ok(Outcome::Done) };
+            match ctx.call(AbortJob { domain }).await {
                 Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) => {}
                 other => other?,
             }
         }
-        MigrationStep::Discard => return discard(hand, uuid).await.map(Outcome::Arrived),
-        MigrationStep::Progress => return progress(hand, uuid).await,
+        MigrationStep::Discard => return discard(ctx, uuid).await.map(Outcome::Arrived),
+        MigrationStep::Progress => return progress(ctx, uuid).await,
         MigrationStep::SetDowntime(limit) => {
             let ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
-            hand.call(MigrationDowntime { domain: find(hand, uuid).await?, ms, flags: 0 }).await?;
+            ctx.call(MigrationDowntime { domain: find(ctx, uuid).await?, ms, flags: 0 }).await?;
         }
     }
     Ok(Outcome::Done)
 }
 
-async fn confirm(hand: &Hand, uuid: Uuid, cookie: String, cancelled: bool) -> Result<(), Fault> {
-    let Some(domain) = look_for(hand, uuid).await? else { return Ok(()) };
+async fn confirm(ctx: &JobContext, uuid: Uuid, cookie: String, cancelled: bool) -> Result<(), Fault> {
+    let Some(domain) = find_if_exists(ctx, uuid).await? else { return Ok(()) };
     let call =
         MigrateConfirm { domain, params: Vec::new(), cookie, flags: FLAGS, cancelled: cancelled.into() };
-    match hand.call(call).await {
+    match ctx.call(call).await {
         // The job has ended with an earlier connection, or Perform has failed.
         Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) && cancelled => Ok(()),
-        Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) => cut(hand, uuid).await,
+        Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) => cut(ctx, uuid).await,
         other => other,
     }
 }
 
-async fn is_persistent(hand: &Hand, uuid: Uuid) -> Result<bool, Fault> {
-    let Some(domain) = look_for(hand, uuid).await? else { return Ok(false) };
-    Ok(hand.call(IsPersistent { domain }).await? != 0)
+async fn is_persistent(ctx: &JobContext, uuid: Uuid) -> Result<bool, Fault> {
+    let Some(domain) = find_if_exists(ctx, uuid).await? else { return Ok(false) };
+    Ok(ctx.call(IsPersistent { domain }).await? != 0)
 }
 
 /// True if the guest may have run here.
-async fn discard(hand: &Hand, uuid: Uuid) -> Result<bool, Fault> {
+async fn discard(ctx: &JobContext, uuid: Uuid) -> Result<bool, Fault> {
     let discarded = async {
-        if is_persistent(hand, uuid).await? {
+        if is_persistent(ctx, uuid).await? {
             return Ok(true);
         }
-        cut(hand, uuid).await?;
+        cut(ctx, uuid).await?;
         // The Finish of an earlier connection may have overtaken us.
-        is_persistent(hand, uuid).await
+        is_persistent(ctx, uuid).await
     };
     match discarded.await {
         // A domain that is not persistent goes with its QEMU.
@@ -101,9 +101,9 @@ async fn discard(hand: &Hand, uuid: Uuid) -> Result<bool, Fault> {
     }
 }
 
-async fn progress(hand: &Hand, uuid: Uuid) -> Result<Outcome, Fault> {
-    let domain = find(hand, uuid).await?;
-    let (_kind, params) = hand.call(JobStatistics { domain: domain.clone(), flags: 0 }).await?;
+async fn progress(ctx: &JobContext, uuid: Uuid) -> Result<Outcome, Fault> {
+    let domain = find(ctx, uuid).await?;
+    let (_kind, params) = ctx.call(JobStatistics { domain: domain.clone(), flags: 0 }).await?;
     let record = Record { domain, params };
     let count = |field| record.number(field).and_then(|n| u64::try_from(n).ok()).unwrap_or_default();
     Ok(Outcome::Progress {

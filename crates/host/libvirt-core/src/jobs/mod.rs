@@ -6,30 +6,30 @@
 //! migration cannot, and end with [`Fault::Lost`].
 
 mod block_copy;
+mod context;
 mod cpu;
 mod devices;
-mod greet;
 mod guest;
-mod hand;
-mod manner;
+mod handshake;
 mod migration;
 mod power;
+mod timeouts;
 
 use crate::calls::{START_FORCE_BOOT, START_PAUSED};
+use crate::command::{Fault, Outcome, Report, Stop, Ticket, VirtCommand};
 use crate::event::Event;
 use crate::frame::Request;
 use crate::link::CallError;
 use crate::migration::MigrationStep;
-use crate::order::{Fault, Order, Outcome, Report, Stop, Ticket};
 use bytes::Bytes;
-use hand::Hand;
-pub use manner::Manner;
+use context::JobContext;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+pub use timeouts::JobTimeouts;
 
 /// The caller ends a migration that takes too long, by [`MigrationStep::Abort`].
 const PERFORM_MAX: Duration = Duration::from_secs(30 * 86_400);
@@ -43,9 +43,9 @@ type Steps = Pin<Box<dyn Future<Output = Result<Outcome, Fault>> + Send>>;
 
 struct Job {
     /// `None` for the greeting, with which every connection begins.
-    order: Option<(Ticket, Order)>,
+    command: Option<(Ticket, VirtCommand)>,
     until: Duration,
-    hand: Hand,
+    ctx: JobContext,
     /// `None` while there is no connection.
     steps: Option<Steps>,
 }
@@ -61,34 +61,34 @@ enum Connection {
 /// See the module's documentation.
 pub struct Jobs {
     driver: String,
-    manner: Manner,
+    timeouts: JobTimeouts,
     connection: Connection,
     jobs: BTreeMap<u64, Job>,
     /// For jobs and for calls.
     numbers: u64,
     /// Which job waits for a call.
-    asked: BTreeMap<JobCall, u64>,
+    waiting_jobs: BTreeMap<JobCall, u64>,
     calls: VecDeque<(JobCall, Request, Duration)>,
     reports: VecDeque<Report>,
 }
 
 impl fmt::Debug for Jobs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let orders: Vec<_> = self.jobs.values().map(|j| &j.order).collect();
-        f.debug_struct("Jobs").field("connection", &self.connection).field("orders", &orders).finish()
+        let commands: Vec<_> = self.jobs.values().map(|j| &j.command).collect();
+        f.debug_struct("Jobs").field("connection", &self.connection).field("orders", &commands).finish()
     }
 }
 
 impl Jobs {
     /// For a driver of libvirt, such as `qemu:///system`.
-    pub fn new(driver: &str, manner: Manner) -> Jobs {
+    pub fn new(driver: &str, timeouts: JobTimeouts) -> Jobs {
         Jobs {
             driver: driver.to_owned(),
-            manner,
+            timeouts,
             connection: Connection::None,
             jobs: BTreeMap::new(),
             numbers: 0,
-            asked: BTreeMap::new(),
+            waiting_jobs: BTreeMap::new(),
             calls: VecDeque::new(),
             reports: VecDeque::new(),
         }
@@ -104,24 +104,24 @@ impl Jobs {
     }
 
     /// Takes an order.
-    pub fn ask(&mut self, now: Duration, ticket: Ticket, order: Order) {
-        if !self.is_open() && !is_repeatable(&order) {
+    pub fn submit(&mut self, now: Duration, ticket: Ticket, command: VirtCommand) {
+        if !self.is_open() && !is_repeatable(&command) {
             return self.reports.push_back(Report::Done(ticket, Err(Fault::Lost)));
         }
-        let guest = match &order {
-            Order::Detach(..) => self.manner.ask_again * self.manner.asks,
-            Order::Stop(_, Stop::Guest(patience)) => *patience,
-            Order::Migrate(_, MigrationStep::Perform { .. }) => PERFORM_MAX,
-            Order::Save(_) | Order::Restore(_) => SAVE_MAX,
+        let guest = match &command {
+            VirtCommand::Detach(..) => self.timeouts.retry_interval * self.timeouts.max_attempts,
+            VirtCommand::Stop(_, Stop::Guest(timeout)) => *timeout,
+            VirtCommand::Migrate(_, MigrationStep::Perform { .. }) => PERFORM_MAX,
+            VirtCommand::Save(_) | VirtCommand::Restore(_) => SAVE_MAX,
             _ => Duration::ZERO,
         };
-        self.add(now, now + self.manner.order + guest, Some((ticket, order)));
+        self.add(now, now + self.timeouts.command + guest, Some((ticket, command)));
     }
 
-    fn add(&mut self, now: Duration, until: Duration, order: Option<(Ticket, Order)>) {
+    fn add(&mut self, now: Duration, until: Duration, command: Option<(Ticket, VirtCommand)>) {
         self.numbers += 1;
-        let is_greeting = order.is_none();
-        self.jobs.insert(self.numbers, Job { order, until, hand: Hand::default(), steps: None });
+        let is_greeting = command.is_none();
+        self.jobs.insert(self.numbers, Job { command, until, ctx: JobContext::default(), steps: None });
         if is_greeting || self.is_open() {
             self.begin(now, self.numbers);
         }
@@ -130,23 +130,23 @@ impl Jobs {
     /// There is a connection.
     pub fn connected(&mut self, now: Duration) {
         self.connection = Connection::Greeting;
-        self.add(now, now + self.manner.order, None);
+        self.add(now, now + self.timeouts.command, None);
     }
 
     /// The connection broke, or could not be made.
     pub fn lost(&mut self, why: &str) {
         self.connection = Connection::None;
-        self.asked.clear();
+        self.waiting_jobs.clear();
         self.calls.clear();
-        self.jobs.retain(|_, job| match &job.order {
-            Some((ticket, order)) if !is_repeatable(order) => {
+        self.jobs.retain(|_, job| match &job.command {
+            Some((ticket, command)) if !is_repeatable(command) => {
                 self.reports.push_back(Report::Done(*ticket, Err(Fault::Lost)));
                 false
             }
-            order => order.is_some(),
+            command => command.is_some(),
         });
         for job in self.jobs.values_mut() {
-            (job.steps, job.hand) = (None, Hand::default());
+            (job.steps, job.ctx) = (None, JobContext::default());
         }
         self.reports.push_back(Report::Lost(why.to_owned()));
     }
@@ -154,30 +154,30 @@ impl Jobs {
     /// A call was answered.
     pub fn answer(&mut self, now: Duration, call: JobCall, answer: Result<Bytes, CallError>) {
         // (Nobody waits for the answers of an order that has ended.)
-        let Some(number) = self.asked.remove(&call) else { return };
+        let Some(number) = self.waiting_jobs.remove(&call) else { return };
         if let Some(job) = self.jobs.get(&number) {
-            job.hand.desk().answer = Some(answer);
+            job.ctx.state().answer = Some(answer);
             self.step(now, number);
         }
     }
 
     /// The daemon told something.
     pub fn event(&mut self, now: Duration, event: Event) {
-        let about = |job: &Job| job.order.as_ref().and_then(|(_, order)| order.domain());
+        let about = |job: &Job| job.command.as_ref().and_then(|(_, command)| command.domain());
         let heard = |job: &Job| job.steps.is_some() && about(job) == Some(event.domain());
         let numbers: Vec<u64> = self.jobs.iter().filter(|(_, job)| heard(job)).map(|(n, _)| *n).collect();
         for number in numbers {
             if let Some(job) = self.jobs.get(&number) {
-                job.hand.tell(&event);
+                job.ctx.push_event(&event);
                 self.step(now, number);
             }
         }
-        self.reports.push_back(Report::News(event));
+        self.reports.push_back(Report::Event(event));
     }
 
     /// Lets time pass.
     pub fn tick(&mut self, now: Duration) {
-        let due = |job: &Job| job.until <= now || job.hand.desk().wake_at.is_some_and(|at| at <= now);
+        let due = |job: &Job| job.until <= now || job.ctx.state().wake_at.is_some_and(|at| at <= now);
         let numbers: Vec<u64> = self.jobs.iter().filter(|(_, job)| due(job)).map(|(n, _)| *n).collect();
         for number in numbers {
             let is_late = self.jobs.get(&number).is_some_and(|job| job.until <= now);
@@ -191,7 +191,7 @@ impl Jobs {
 
     /// When [`Jobs::tick`] has something to do next.
     pub fn wake_at(&self) -> Option<Duration> {
-        let of = |job: &Job| job.hand.desk().wake_at.map_or(job.until, |at| at.min(job.until));
+        let of = |job: &Job| job.ctx.state().wake_at.map_or(job.until, |at| at.min(job.until));
         self.jobs.values().map(of).min()
     }
 
@@ -206,11 +206,11 @@ impl Jobs {
 
     fn begin(&mut self, now: Duration, number: u64) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
-        job.hand = Hand::default();
-        let hand = job.hand.clone();
-        job.steps = Some(match &job.order {
-            Some((_, order)) => steps(order.clone(), hand, self.manner),
-            None => Box::pin(greet::greet(hand, self.driver.clone())),
+        job.ctx = JobContext::default();
+        let ctx = job.ctx.clone();
+        job.steps = Some(match &job.command {
+            Some((_, command)) => steps(command.clone(), ctx, self.timeouts),
+            None => Box::pin(handshake::handshake(ctx, self.driver.clone())),
         });
         self.step(now, number);
     }
@@ -219,20 +219,20 @@ impl Jobs {
     fn step(&mut self, now: Duration, number: u64) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         let Some(steps) = &mut job.steps else { return };
-        job.hand.desk().now = now;
+        job.ctx.state().now = now;
         if let Poll::Ready(result) = steps.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return self.end(now, number, result);
         }
-        if let Some(request) = job.hand.desk().request.take() {
+        if let Some(request) = job.ctx.state().request.take() {
             self.numbers += 1;
-            self.asked.insert(self.numbers, number);
+            self.waiting_jobs.insert(self.numbers, number);
             self.calls.push_back((self.numbers, request, job.until));
         }
     }
 
     fn end(&mut self, now: Duration, number: u64, result: Result<Outcome, Fault>) {
         let Some(job) = self.jobs.remove(&number) else { return };
-        match (job.order, result) {
+        match (job.command, result) {
             (Some((ticket, _)), result) => self.reports.push_back(Report::Done(ticket, result)),
             (None, Ok(outcome)) => {
                 self.connection = Connection::Open;
@@ -247,49 +247,56 @@ impl Jobs {
     }
 }
 
-fn is_repeatable(order: &Order) -> bool {
-    match order {
-        Order::Migrate(_, step) => step.is_repeatable(),
+fn is_repeatable(command: &VirtCommand) -> bool {
+    match command {
+        VirtCommand::Migrate(_, step) => step.is_repeatable(),
         // A client waits for these, and must not be surprised by them later.
-        Order::Count(_) | Order::SetPassword(..) | Order::Nmi(_) | Order::Freeze(_, true) => false,
+        VirtCommand::Count(_)
+        | VirtCommand::SetPassword(..)
+        | VirtCommand::Nmi(_)
+        | VirtCommand::Freeze(_, true) => false,
         _ => true,
     }
 }
 
 /// The steps of each order.
-fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
+fn steps(command: VirtCommand, ctx: JobContext, timeouts: JobTimeouts) -> Steps {
     Box::pin(async move {
-        match order {
-            Order::Keep(secret) => greet::keep(&hand, secret).await?,
-            Order::Forget(uuid) => greet::forget(&hand, uuid).await?,
-            Order::Define(domain) => power::define(&hand, &domain).await?,
-            Order::Start(uuid) => power::start(&hand, uuid, START_FORCE_BOOT).await?,
-            Order::Restore(uuid) => power::start(&hand, uuid, START_PAUSED).await?,
-            Order::Save(uuid) => power::save(&hand, uuid).await?,
-            Order::Count(uuid) => return guest::count(&hand, uuid).await.map(Outcome::Counters),
-            Order::SetPassword(uuid, user, password) => {
-                guest::set_password(&hand, uuid, &user, &password).await?;
+        match command {
+            VirtCommand::Keep(secret) => handshake::keep(&ctx, secret).await?,
+            VirtCommand::Forget(uuid) => handshake::forget(&ctx, uuid).await?,
+            VirtCommand::Define(domain) => power::define(&ctx, &domain).await?,
+            VirtCommand::Start(uuid) => power::start(&ctx, uuid, START_FORCE_BOOT).await?,
+            VirtCommand::Restore(uuid) => power::start(&ctx, uuid, START_PAUSED).await?,
+            VirtCommand::Save(uuid) => power::save(&ctx, uuid).await?,
+            VirtCommand::Count(uuid) => return guest::count(&ctx, uuid).await.map(Outcome::Counters),
+            VirtCommand::SetPassword(uuid, user, password) => {
+                guest::set_password(&ctx, uuid, &user, &password).await?;
             }
-            Order::Freeze(uuid, freezes) => {
-                return guest::freeze(&hand, uuid, freezes).await.map(Outcome::FileSystems);
+            VirtCommand::Freeze(uuid, freezes) => {
+                return guest::freeze(&ctx, uuid, freezes).await.map(Outcome::FileSystems);
             }
-            Order::Nmi(uuid) => guest::interrupt(&hand, uuid).await?,
-            Order::Stop(uuid, Stop::Now) => power::cut(&hand, uuid).await?,
-            Order::Stop(uuid, Stop::Guest(patience)) => power::stop(&hand, uuid, patience, &manner).await?,
-            Order::Pause(uuid) => power::pause(&hand, uuid).await?,
-            Order::Resume(uuid) => power::resume(&hand, uuid).await?,
-            Order::Reset(uuid) => power::reset(&hand, uuid).await?,
-            Order::Remove(uuid) => power::remove(&hand, uuid).await?,
-            Order::Attach(uuid, device) => devices::attach(&hand, uuid, &device).await?,
-            Order::Detach(uuid, name) => devices::detach(&hand, uuid, &name, &manner).await?,
-            Order::Grow(uuid, disk, bytes) => devices::grow(&hand, uuid, disk, bytes).await?,
-            Order::Copy(uuid, copy) => return block_copy::step(&hand, uuid, &copy).await.map(Outcome::Copy),
-            Order::Console(uuid) => return devices::console(&hand, uuid).await,
-            Order::Observe => return greet::observe(&hand).await,
-            Order::Migrate(uuid, step) => return migration::step(&hand, uuid, step).await,
-            Order::CpuFeatures { accelerated } => return cpu::host_features(&hand, accelerated).await,
-            Order::Processor { accelerated } => return cpu::processor(&hand, accelerated).await,
-            Order::GuestCpu(uuid) => return cpu::guest_features(&hand, uuid).await,
+            VirtCommand::Nmi(uuid) => guest::interrupt(&ctx, uuid).await?,
+            VirtCommand::Stop(uuid, Stop::Now) => power::cut(&ctx, uuid).await?,
+            VirtCommand::Stop(uuid, Stop::Guest(timeout)) => {
+                power::stop(&ctx, uuid, timeout, &timeouts).await?
+            }
+            VirtCommand::Pause(uuid) => power::pause(&ctx, uuid).await?,
+            VirtCommand::Resume(uuid) => power::resume(&ctx, uuid).await?,
+            VirtCommand::Reset(uuid) => power::reset(&ctx, uuid).await?,
+            VirtCommand::Remove(uuid) => power::remove(&ctx, uuid).await?,
+            VirtCommand::Attach(uuid, device) => devices::attach(&ctx, uuid, &device).await?,
+            VirtCommand::Detach(uuid, name) => devices::detach(&ctx, uuid, &name, &timeouts).await?,
+            VirtCommand::Grow(uuid, disk, bytes) => devices::grow(&ctx, uuid, disk, bytes).await?,
+            VirtCommand::Copy(uuid, copy) => {
+                return block_copy::step(&ctx, uuid, &copy).await.map(Outcome::Copy);
+            }
+            VirtCommand::Console(uuid) => return devices::console(&ctx, uuid).await,
+            VirtCommand::Observe => return handshake::observe(&ctx).await,
+            VirtCommand::Migrate(uuid, step) => return migration::step(&ctx, uuid, step).await,
+            VirtCommand::CpuFeatures { accelerated } => return cpu::host_features(&ctx, accelerated).await,
+            VirtCommand::Processor { accelerated } => return cpu::processor(&ctx, accelerated).await,
+            VirtCommand::GuestCpu(uuid) => return cpu::guest_features(&ctx, uuid).await,
         }
         Ok(Outcome::Done)
     })

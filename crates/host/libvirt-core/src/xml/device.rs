@@ -178,11 +178,11 @@ impl Disk {
     fn scsi_address(&self) -> Option<Element> {
         /// libvirt keeps this unit for the controller itself.
         const RESERVED: u32 = 7;
-        let place = |letter: &u8| u32::from(letter - b'a');
+        let letter_index = |letter: &u8| u32::from(letter - b'a');
         let index = match (self.bus.as_str(), self.target.as_bytes()) {
-            ("scsi", [b's', b'd', only @ b'a'..=b'z']) => place(only),
+            ("scsi", [b's', b'd', only @ b'a'..=b'z']) => letter_index(only),
             ("scsi", [b's', b'd', high @ b'a'..=b'z', low @ b'a'..=b'z']) => {
-                (place(high) + 1) * 26 + place(low)
+                (letter_index(high) + 1) * 26 + letter_index(low)
             }
             _ => return None,
         };

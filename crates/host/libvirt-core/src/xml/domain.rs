@@ -2,7 +2,7 @@
 //!
 //! libvirt fills in the rest: addresses on buses, controllers, aliases, the path of QEMU.
 
-use super::{About, Disk, Element, Interface, Listen, cpu, machine};
+use super::{Disk, Element, Interface, Listen, NovaMetadata, cpu, machine};
 use host_state::hardware::{Hardware, Topology};
 use uuid::Uuid;
 
@@ -22,7 +22,7 @@ pub struct Domain {
     /// The rest of the machine.
     pub hardware: Hardware,
     /// The server behind it, in words for tools.
-    pub about: Option<About>,
+    pub about: Option<NovaMetadata>,
     /// Its disks; it starts from the first.
     pub disks: Vec<Disk>,
     /// Its network cards.

@@ -1,6 +1,6 @@
 //! The description of a guest that comes in by a live migration.
 
-use super::{Domain, Element, Seen, SeenDevice};
+use super::{Domain, Element, ObservedDevice, ObservedDomain};
 
 /// Parts of a domain that belong to its host. libvirt fills in those that the target does not name.
 /// `cputune` must fit the host's version of cgroups.
@@ -34,11 +34,11 @@ impl Domain {
         }
         running.attributes.retain(|(name, _)| name == "type");
         replace(&mut running, Some(&own), &HOST_PARTS);
-        let (known, own) = (Seen::of(&own), own.child("devices"));
+        let (known, own) = (ObservedDomain::of(&own), own.child("devices"));
         for devices in running.children.iter_mut().filter(|c| c.name == "devices") {
             replace(devices, own, &HOST_DEVICES);
             for device in &mut devices.children {
-                if let Some(found) = SeenDevice::of(device) {
+                if let Some(found) = ObservedDevice::of(device) {
                     let same = known.device(&found.name).filter(|own| own.source == found.source);
                     let same =
                         same.ok_or_else(|| format!("the server does not have the guest's {}", found.name))?;

@@ -3,8 +3,8 @@
 //! Elements are compared one by one. [`DIFFERENCES`] has all that is not equal, with its reason.
 
 use libvirt_core::xml::{
-    About, DeviceName, Disk, DiskOptions, Domain, Element, Flavor, Hardware, Interface, Listen, Nic, Port,
-    Rbd, Seen, Source, Vnc,
+    DeviceName, Disk, DiskOptions, Domain, Element, Flavor, Hardware, Interface, Listen, Nic, NovaMetadata,
+    ObservedDomain, Port, Rbd, Source, Vnc,
 };
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -114,7 +114,7 @@ fn server(name: &str, title: &str, flavor: &str, disk_gib: u64, people: [u128; 2
         memory_mib: 192,
         vcpus: 1,
         hardware: Hardware::default(),
-        about: Some(About {
+        about: Some(NovaMetadata {
             version: "26.2.2".to_owned(),
             name: title.to_owned(),
             created: "2026-01-02 00:00:00".to_owned(),
@@ -238,16 +238,17 @@ fn our_domains_mean_what_stocks_mean() {
 
 #[test]
 fn devices_screen_and_console_are_read_back() {
-    let seen = Seen::read(RECORDED[0].0).expect("it was recorded");
-    let find = |name| seen.device(&name).map(|d| (d.alias.as_deref().unwrap_or_default(), d.source.as_str()));
+    let observed = ObservedDomain::read(RECORDED[0].0).expect("it was recorded");
+    let find =
+        |name| observed.device(&name).map(|d| (d.alias.as_deref().unwrap_or_default(), d.source.as_str()));
     let volume = format!("volumes/volume-{}", id(5));
     assert_eq!(find(DeviceName::Disk("vdb".to_owned())), Some(("virtio-disk1", &*volume)));
     let card = DeviceName::Interface("FA:16:3E:00:00:01".to_owned());
     assert_eq!(find(card), Some(("net0", "tap00000000-00")));
     assert_eq!(find(DeviceName::Disk("vdc".to_owned())), None);
-    assert_eq!(seen.vnc, Some(Vnc::Port("127.0.0.1".to_owned(), 5900)));
-    assert!(seen.serial_pty.is_some_and(|path| path.starts_with("/dev/pts/")));
-    assert!(seen.console_log.is_some_and(|l| l.ends_with("/console.log")));
+    assert_eq!(observed.vnc, Some(Vnc::Port("127.0.0.1".to_owned(), 5900)));
+    assert!(observed.serial_pty.is_some_and(|path| path.starts_with("/dev/pts/")));
+    assert!(observed.console_log.is_some_and(|l| l.ends_with("/console.log")));
 }
 
 #[test]

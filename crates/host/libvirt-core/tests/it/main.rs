@@ -1,6 +1,6 @@
 //! The crate's tests from outside, in one program.
 
+mod commands;
 mod descriptions;
 mod hostile;
-mod orders;
 mod recorded;

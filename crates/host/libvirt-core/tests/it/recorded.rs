@@ -28,13 +28,13 @@ fn recorded() -> Vec<Exchange> {
     include_str!("../golden/rpc.tsv").lines().map(line).collect()
 }
 
-fn number(bytes: &[u8], place: usize) -> u32 {
-    u32::from_be_bytes(bytes[place * 4..place * 4 + 4].try_into().expect("four bytes"))
+fn number(bytes: &[u8], index: usize) -> u32 {
+    u32::from_be_bytes(bytes[index * 4..index * 4 + 4].try_into().expect("four bytes"))
 }
 
 #[test]
 fn stocks_calls_and_answers_are_read_and_written_again() {
-    let mut seen = 0;
+    let mut count = 0;
     let mut unknown = Vec::new();
     for e in recorded().iter().filter(|e| !e.call.is_empty()) {
         let (program, procedure) = (number(&e.call, 0), number(&e.call, 2));
@@ -49,11 +49,11 @@ fn stocks_calls_and_answers_are_read_and_written_again() {
             Some(again) => assert_eq!(again, Ok((call.to_vec(), answer.to_vec())), "{}", e.name),
             None => unknown.push(e.name),
         }
-        seen += 1;
+        count += 1;
     }
     // (The limits of a disk that stock's client first asks for.)
     assert_eq!(unknown, ["block limits", "block limits"]);
-    assert!(seen > 50, "{seen}");
+    assert!(count > 50, "{count}");
 }
 
 /// The arguments that we send where stock's client was told the same.
@@ -103,14 +103,14 @@ fn our_calls_are_stocks_to_the_byte() {
 
 #[test]
 fn refusals_have_libvirts_numbers() {
-    for (name, wanted) in [
+    for (name, expected) in [
         ("no domain", ErrorNumber::NO_DOMAIN),
         ("create twice", ErrorNumber::OPERATION_INVALID),
         ("freeze", ErrorNumber::ARGUMENT_UNSUPPORTED),
     ] {
         let exchange = recorded().into_iter().find(|e| e.name == name).expect("it was recorded");
         let refusal: Refusal = xdr::decode(&exchange.answer[HEAD..]).expect("a refusal");
-        assert_eq!((refusal.number, refusal.from), (wanted, 10), "{refusal}");
+        assert_eq!((refusal.number, refusal.from), (expected, 10), "{refusal}");
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) mod advice;
 
 use crate::commands::autoscale::short_size;
 use crate::pgmap::PgMap;
-use crate::{Cluster, Manager, Orders, resize};
+use crate::{Cluster, Manager, ManagerEffects, resize};
 use advice::{Advice, Subtree, advise, option};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,15 +74,15 @@ pub(crate) fn mode_in_force(c: &Cluster<'_>, subtree: &Subtree<'_>, a: &Advice<'
 }
 
 fn is_healthy(pgs: &PgMap, c: &Cluster<'_>) -> bool {
-    const LACKS_ROOM: u32 = state::NEARFULL | state::BACKFILLFULL | state::FULL;
-    let has_room = |osd| pgs.osds.contains_key(&osd) && c.osdmap.state_of(osd) & LACKS_ROOM == 0;
+    const FULL_STATES: u32 = state::NEARFULL | state::BACKFILLFULL | state::FULL;
+    let has_space = |osd| pgs.osds.contains_key(&osd) && c.osdmap.state_of(osd) & FULL_STATES == 0;
     resize::is_settled(pgs)
         && pgs.pgs.values().all(|s| s.state & (pg_state::DEGRADED | pg_state::UNDERSIZED) == 0)
-        && c.osdmap.osds().all(|osd| !c.osdmap.is_up(osd) || has_room(osd))
+        && c.osdmap.osds().all(|osd| !c.osdmap.is_up(osd) || has_space(osd))
 }
 
 /// Takes a round, if one is due.
-pub(crate) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
+pub(crate) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects) {
     let Manager { autoscaler: scaler, pgmap: pgs, .. } = mgr;
     let secs = c.options.get(SLEEP_INTERVAL).and_then(|value| value.parse::<u32>().ok());
     let interval = Duration::from_secs_f64(secs.map_or(SLEEP_INTERVAL_DEFAULT, f64::from));

@@ -1,7 +1,7 @@
 //! Lists of OSDs, as requests name them and as answers show them.
 
 use crate::Cluster;
-use command::Ask;
+use command::CommandRequest;
 use std::collections::BTreeSet;
 use types::{Errno, OsdId};
 
@@ -13,7 +13,7 @@ pub(crate) fn osd_number(text: &str) -> Option<OsdId> {
 /// OSDs of a list, where `all` and its like stand for each one.
 pub(crate) fn osds_arg(
     cluster: &Cluster<'_>,
-    a: &Ask,
+    a: &CommandRequest,
     name: &str,
 ) -> Result<BTreeSet<OsdId>, (Errno, String)> {
     let mut out = BTreeSet::new();

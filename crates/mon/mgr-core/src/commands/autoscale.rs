@@ -3,9 +3,9 @@
 use super::run::Run::{self, Change, Read};
 use crate::autoscaler::advice::{Advice, Subtree, advise};
 use crate::autoscaler::{NOAUTOSCALE, is_stopped, mode_in_force};
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use command::print::{Align, TextTable, pretty};
-use command::{Answer, Ask, Format, fail, text, text_outs};
+use command::{Answer, CommandRequest, Format, fail, text, text_outs};
 use serde_json::{Value, json};
 use types::Errno;
 use types::osdmap::OsdMap;
@@ -18,16 +18,16 @@ pub(super) const TABLE: &[(&str, Run)] = &[
     ("osd pool unset noautoscale", Change(set_noautoscale)),
 ];
 
-fn get_noautoscale(_: &Manager, c: &Cluster<'_>, _: &Ask) -> Answer {
+fn get_noautoscale(_: &Manager, c: &Cluster<'_>, _: &CommandRequest) -> Answer {
     text_outs("", format!("noautoscale is {}", if is_stopped(c) { "on" } else { "off" }))
 }
 
 /// As with stock, it overwrites the mode of every pool, and the default for new ones.
-fn set_noautoscale(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn set_noautoscale(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let stop = a.prefix == "osd pool set noautoscale";
-    let (word, mode) = if stop { ("set", "off") } else { ("unset", "on") };
+    let (label, mode) = if stop { ("set", "off") } else { ("unset", "on") };
     if is_stopped(c) == stop {
-        return text_outs("", format!("noautoscale is already {word}!"));
+        return text_outs("", format!("noautoscale is already {label}!"));
     }
     if !stop && !c.can_resize {
         let text = "the autoscaler needs a finalized upgrade: run `ceph format-level finalize` first";
@@ -35,9 +35,9 @@ fn set_noautoscale(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) 
     }
     out.set_option(NOAUTOSCALE, &stop.to_string());
     let default = "osd_pool_default_pg_autoscale_mode";
-    out.wishes.push(json!({"prefix": "config set", "who": "global", "name": default, "value": mode}));
+    out.mon_commands.push(json!({"prefix": "config set", "who": "global", "name": default, "value": mode}));
     c.osdmap.pool_names.values().for_each(|pool| out.set_pool(pool, "pg_autoscale_mode", mode));
-    text_outs("", format!("noautoscale is {word}, all pools now have autoscale {mode}"))
+    text_outs("", format!("noautoscale is {label}, all pools now have autoscale {mode}"))
 }
 
 /// A pool's line of the status.
@@ -47,7 +47,7 @@ struct Row<'a> {
     would_adjust: bool,
 }
 
-fn status(mgr: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
+fn status(mgr: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let subtrees: Vec<Subtree<'_>> = advise(&mgr.pgmap, c);
     let mut rows = Vec::new();
     for subtree in &subtrees {

@@ -6,9 +6,9 @@
 
 use super::run::Run::{self, Change, Read};
 use crate::upmaps::{self, Limits};
-use crate::{Cluster, Manager, Orders, resize};
+use crate::{Cluster, Manager, ManagerEffects, resize};
 use command::print::pretty;
-use command::{Answer, Ask, done, fail, need, text};
+use command::{Answer, CommandRequest, done, fail, need, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -80,8 +80,8 @@ impl Plan {
     }
 
     /// Wishes for it, one for each PG.
-    fn execute(&self, out: &mut Orders) {
-        let wish = |(pg, items): (&PgId, &Vec<(OsdId, OsdId)>)| -> Value {
+    fn execute(&self, out: &mut ManagerEffects) {
+        let command = |(pg, items): (&PgId, &Vec<(OsdId, OsdId)>)| -> Value {
             let pg = pg.to_string();
             if items.is_empty() {
                 return json!({"prefix": "osd rm-pg-upmap-items", "pgid": pg});
@@ -89,7 +89,7 @@ impl Plan {
             let ids: Vec<i32> = items.iter().flat_map(|(from, to)| [from.0, to.0]).collect();
             json!({"prefix": "osd pg-upmap-items", "pgid": pg, "id": ids})
         };
-        out.wishes.extend(self.items.iter().map(wish));
+        out.mon_commands.extend(self.items.iter().map(command));
     }
 }
 
@@ -137,7 +137,7 @@ fn pools(cluster: &Cluster<'_>) -> Vec<PoolId> {
     if some.is_empty() { m.pools.keys().copied().collect() } else { some }
 }
 /// Pools of a command, and the names (in quotes) that no pool has.
-fn pools_arg(cluster: &Cluster<'_>, a: &Ask) -> (Vec<PoolId>, Vec<String>) {
+fn pools_arg(cluster: &Cluster<'_>, a: &CommandRequest) -> (Vec<PoolId>, Vec<String>) {
     let (mut ids, mut bad) = (Vec::new(), Vec::new());
     for n in a.list("pools") {
         match cluster.osdmap.pool_by_name(&n) {
@@ -148,7 +148,7 @@ fn pools_arg(cluster: &Cluster<'_>, a: &Ask) -> (Vec<PoolId>, Vec<String>) {
     (ids, bad)
 }
 
-fn status(mgr: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+fn status(mgr: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     let b = &mgr.balancer;
     let started = if b.last_started.is_zero() { String::new() } else { b.last_started.to_string() };
     let v = json!({
@@ -159,7 +159,7 @@ fn status(mgr: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
     text(pretty(&v))
 }
 
-fn mode(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn mode(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let m = need(a, "mode")?;
     match m.as_str() {
         "none" => {}
@@ -181,16 +181,16 @@ fn mode(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> An
     done("")
 }
 
-fn on_off(_: &mut Manager, _: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn on_off(_: &mut Manager, _: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     out.set_option("mgr/balancer/active", if a.prefix == "balancer on" { "true" } else { "false" });
     done("")
 }
 
-fn ls(mgr: &Manager, _: &Cluster<'_>, _: &Ask) -> Answer {
+fn ls(mgr: &Manager, _: &Cluster<'_>, _: &CommandRequest) -> Answer {
     text(pretty(&json!(mgr.balancer.plans.keys().collect::<Vec<_>>())))
 }
 
-fn eval(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn eval(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let (map, all) = (cluster.osdmap, pools(cluster));
     let line = |what: &str, score: f64| text(format!("{what} score {score:.6} (lower is better)\n"));
     let Some(option) = a.str("option") else {
@@ -205,7 +205,7 @@ fn eval(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     }
 }
 
-fn optimize(mgr: &mut Manager, cluster: &Cluster<'_>, _: &mut Orders, a: &Ask) -> Answer {
+fn optimize(mgr: &mut Manager, cluster: &Cluster<'_>, _: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     if active(cluster) {
         return fail(Errno::EINVAL, "Balancer enabled, disable to optimize manually");
     }
@@ -243,7 +243,7 @@ impl Balancer {
     }
 }
 
-fn show(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn show(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let p = mgr.balancer.find(&need(a, "plan")?)?;
     let mut out = format!(
         "# starting osdmap epoch {}\n# starting score {:.6}\n# final score {:.6}\n# mode upmap\n",
@@ -260,17 +260,17 @@ fn show(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
     text(out)
 }
 
-fn rm(mgr: &mut Manager, _: &Cluster<'_>, _: &mut Orders, a: &Ask) -> Answer {
+fn rm(mgr: &mut Manager, _: &Cluster<'_>, _: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     mgr.balancer.plans.remove(&need(a, "plan")?);
     text("")
 }
 
-fn reset(mgr: &mut Manager, _: &Cluster<'_>, _: &mut Orders, _: &Ask) -> Answer {
+fn reset(mgr: &mut Manager, _: &Cluster<'_>, _: &mut ManagerEffects, _: &CommandRequest) -> Answer {
     mgr.balancer.plans.clear();
     text("")
 }
 
-fn execute(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn execute(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     if active(cluster) {
         return fail(Errno::EINVAL, "Balancer enabled, disable to execute a plan");
     }
@@ -280,12 +280,17 @@ fn execute(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) 
     done("")
 }
 
-fn pool_ls(_: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+fn pool_ls(_: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     let names: Vec<&str> = chosen(cluster).into_iter().filter_map(|p| cluster.osdmap.pool_name(p)).collect();
     if names.is_empty() { text("") } else { text(pretty(&json!(names))) }
 }
 
-fn pool_change(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn pool_change(
+    _: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &CommandRequest,
+) -> Answer {
     let add = a.prefix == "balancer pool add";
     let (named, bad) = pools_arg(cluster, a);
     if !bad.is_empty() && add {
@@ -330,7 +335,7 @@ fn wait_for(mgr: &Manager, cluster: &Cluster<'_>) -> Option<String> {
 }
 
 /// Balances by itself where that is on: a few moves at a time, and only while little is misplaced.
-pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders) {
+pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects) {
     if !active(cluster) || current_mode(cluster) != "upmap" {
         return;
     }
@@ -355,9 +360,9 @@ mod tests {
     use types::{OsdId, PgId};
 
     /// Carries out wishes for upmaps, as the monitors do.
-    fn carry_out(m: &mut OsdMap, wishes: &[serde_json::Value]) {
+    fn carry_out(m: &mut OsdMap, mon_commands: &[serde_json::Value]) {
         let all = std::sync::Arc::make_mut(&mut m.pg_upmap_items);
-        for w in wishes {
+        for w in mon_commands {
             let pg: PgId = w["pgid"].as_str().unwrap().parse().unwrap();
             if w["prefix"] == "osd rm-pg-upmap-items" {
                 assert!(all.remove(&pg).is_some());
@@ -377,14 +382,14 @@ mod tests {
         w.text(r#"{"prefix":"balancer optimize","plan":"x"}"#);
         assert_eq!(w.json(r#"{"prefix":"balancer ls"}"#)[0], "x");
         let shown = w.text(r#"{"prefix":"balancer show","plan":"x"}"#);
-        let promised = w.text(r#"{"prefix":"balancer eval","option":"x"}"#);
+        let predicted = w.text(r#"{"prefix":"balancer eval","option":"x"}"#);
         let (answer, out) = w.run(r#"{"prefix":"balancer execute","plan":"x"}"#);
-        assert!(answer.is_ok() && !out.wishes.is_empty());
-        assert_eq!(shown.lines().filter(|l| l.starts_with("ceph osd ")).count(), out.wishes.len());
-        w.change(|m| carry_out(m, &out.wishes));
+        assert!(answer.is_ok() && !out.mon_commands.is_empty());
+        assert_eq!(shown.lines().filter(|l| l.starts_with("ceph osd ")).count(), out.mon_commands.len());
+        w.change(|m| carry_out(m, &out.mon_commands));
         let reached = w.text(r#"{"prefix":"balancer eval"}"#);
         let score = |t: &str| t.split(" score ").nth(1).map(str::to_owned);
-        assert_eq!(score(&promised), score(&reached), "the monitors' map is the plan's");
+        assert_eq!(score(&predicted), score(&reached), "the monitors' map is the plan's");
         assert!(w.run(r#"{"prefix":"balancer execute","plan":"x"}"#).0.is_err(), "a plan is used once");
     }
 
@@ -393,17 +398,17 @@ mod tests {
         let mut w = World::of(map(6, 2, 256, "host"));
         w.options.insert("mgr/balancer/upmap_max_deviation".into(), "1".into());
         w.report();
-        assert!(w.tick(100).wishes.is_empty(), "it is off");
+        assert!(w.tick(100).mon_commands.is_empty(), "it is off");
         w.text(r#"{"prefix":"balancer on"}"#);
         assert_eq!(w.options["mgr/balancer/active"], "true");
         w.report_as(|pg| if pg.seed == 7 { 0 } else { crate::testing::CLEAN }, |_| Default::default());
-        assert!(w.tick(100).wishes.is_empty(), "a PG is unknown");
+        assert!(w.tick(100).mon_commands.is_empty(), "a PG is unknown");
         let status = w.json(r#"{"prefix":"balancer status"}"#);
         assert!(status["optimize_result"].as_str().unwrap().contains("are unknown"), "{status}");
         w.report();
-        let wishes = w.tick(100).wishes;
-        assert!((1..=10).contains(&wishes.len()), "a few at a time: {}", wishes.len());
-        assert!(w.tick(5).wishes.is_empty(), "then it waits");
+        let mon_commands = w.tick(100).mon_commands;
+        assert!((1..=10).contains(&mon_commands.len()), "a few at a time: {}", mon_commands.len());
+        assert!(w.tick(5).mon_commands.is_empty(), "then it waits");
     }
 
     #[test]

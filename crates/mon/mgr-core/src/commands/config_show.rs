@@ -7,7 +7,7 @@ use super::run::Run::{self, Read};
 use crate::secrets::shown;
 use crate::{Cluster, DaemonConfig, Manager};
 use command::print::{Align, TextTable};
-use command::{Answer, Ask, fail, need, render, text};
+use command::{Answer, CommandRequest, fail, need, render, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::{Errno, options};
@@ -23,12 +23,12 @@ const MON: i32 = 1;
 
 /// The options of daemon `who`.
 fn config_of(mgr: &Manager, cluster: &Cluster<'_>, who: &str) -> Result<DaemonConfig, (Errno, String)> {
-    let told = mgr.daemons.values().find(|d| d.name == who);
-    if let Some(d) = told.filter(|d| d.config != DaemonConfig::default()) {
+    let daemon = mgr.daemons.values().find(|d| d.name == who);
+    if let Some(d) = daemon.filter(|d| d.config != DaemonConfig::default()) {
         return Ok(d.config.clone());
     }
     let central = (cluster.options_of)(who);
-    if told.is_none() && central.is_none() {
+    if daemon.is_none() && central.is_none() {
         return Err((Errno::ENOENT, format!("no config state for daemon {who}")));
     }
     let central = central.unwrap_or_default();
@@ -82,13 +82,13 @@ impl Rows {
         self.table.row(cells.map(str::to_owned));
     }
 
-    fn answer(self, a: &Ask) -> Answer {
+    fn answer(self, a: &CommandRequest) -> Answer {
         render(a, &Value::Array(self.json), || self.table.to_string())
     }
 }
 
 /// `config show WHO [KEY]`.
-fn show(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn show(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let config = config_of(mgr, cluster, &need(a, "who")?)?;
     if let Some(key) = a.str("key") {
         let key = options::normalize(&key);
@@ -109,7 +109,7 @@ fn show(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
 }
 
 /// `config show-with-defaults WHO`: every option of stock's.
-fn show_with_defaults(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn show_with_defaults(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let config = config_of(mgr, cluster, &need(a, "who")?)?;
     let mut all: BTreeMap<String, Layers> =
         options::all().map(|o| (o.name.to_owned(), Layers::from([(0, o.default.to_owned())]))).collect();

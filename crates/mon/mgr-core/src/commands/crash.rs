@@ -4,10 +4,10 @@
 //! Reports are read from the committed keys each time. Changes are wishes for the key store.
 
 use super::run::Run::{self, Change, Read};
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use bytes::Bytes;
 use command::print::{Align, TextTable, compact, pretty};
-use command::{Answer, Ask, Format, Output, done, need, need_int, text, text_outs};
+use command::{Answer, CommandRequest, Format, Output, done, need, need_int, text, text_outs};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -122,7 +122,7 @@ fn all(cluster: &Cluster<'_>) -> Vec<Crash> {
     v
 }
 
-fn save(out: &mut Orders, c: &Crash) {
+fn save(out: &mut ManagerEffects, c: &Crash) {
     out.set_key(&c.key(), &compact(&Value::Object(c.data.clone())));
 }
 
@@ -173,7 +173,7 @@ fn parse(input: &[u8]) -> Result<Crash, String> {
     Ok(c)
 }
 
-fn post(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn post(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let c = match parse(&a.input) {
         Ok(c) => c,
         Err(why) => return wrong(format!("malformed crash metadata: {why}")),
@@ -187,7 +187,7 @@ fn post(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> An
     done("")
 }
 
-fn ls(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn ls(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let only_new = a.prefix == "crash ls-new";
     let list: Vec<Crash> = all(cluster).into_iter().filter(|c| !only_new || c.is_new()).collect();
     if a.format() != Format::Plain {
@@ -207,19 +207,19 @@ fn ls(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     text(t.to_string().lines().map(|x| format!("{x}  \n")).collect::<String>())
 }
 
-fn find(cluster: &Cluster<'_>, a: &Ask) -> Result<Option<Crash>, (types::Errno, String)> {
+fn find(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<Option<Crash>, (types::Errno, String)> {
     let id = need(a, "id")?;
     Ok(all(cluster).into_iter().find(|c| c.id == id))
 }
 
-fn info(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn info(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     match find(cluster, a)? {
         Some(c) => text(pretty(&c.json())),
         None => wrong(format!("crash info: {} not found", a.text("id"))),
     }
 }
 
-fn stat(_: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+fn stat(_: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     let list = all(cluster);
     let mut out = format!("{} crashes recorded\n", list.len());
     for days in [1, 3, 7] {
@@ -233,13 +233,13 @@ fn stat(_: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
     text(out)
 }
 
-fn rm(_: &mut Manager, _: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn rm(_: &mut Manager, _: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let id = need(a, "id")?;
     out.remove_key(&format!("{PREFIX}{id}"));
     done("")
 }
 
-fn prune(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn prune(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     if a.has("keep") && a.int("keep").is_none() {
         return wrong("keep argument must be integer".into());
     }
@@ -250,7 +250,7 @@ fn prune(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> A
 }
 
 /// Nobody is warned of an archived report any more.
-fn put_away(cluster: &Cluster<'_>, out: &mut Orders, mut c: Crash) {
+fn put_away(cluster: &Cluster<'_>, out: &mut ManagerEffects, mut c: Crash) {
     if c.is_new() {
         // (Python's form of a time, in UTC.)
         let now = cluster.now.to_string().replace('T', " ");
@@ -259,7 +259,7 @@ fn put_away(cluster: &Cluster<'_>, out: &mut Orders, mut c: Crash) {
     }
 }
 
-fn archive(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn archive(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     match find(cluster, a)? {
         Some(c) => put_away(cluster, out, c),
         None => return wrong(format!("crash info: {} not found", a.text("id"))),
@@ -267,12 +267,17 @@ fn archive(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) ->
     done("")
 }
 
-fn archive_all(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, _: &Ask) -> Answer {
+fn archive_all(
+    _: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    _: &CommandRequest,
+) -> Answer {
     all(cluster).into_iter().for_each(|c| put_away(cluster, out, c));
     done("")
 }
 
-fn json_report(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn json_report(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     if a.has("hours") && a.int("hours").is_none() {
         return wrong("<hours> argument must be integer".into());
     }

@@ -3,9 +3,9 @@
 //! The steward reads that, and leaves it in the key store (`steward_core::devices`).
 
 use super::run::Run::{self, Change, Later, Read};
-use crate::{Asked, Cluster, Manager, Orders};
+use crate::{Cluster, DeferredCommand, Manager, ManagerEffects};
 use command::print::{Align, TextTable};
-use command::{Answer, Ask, as_json, done, fail, need, render};
+use command::{Answer, CommandRequest, as_json, done, fail, need, render};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use steward_core::devices::{self, Device, History};
@@ -86,7 +86,7 @@ pub(crate) fn slot<'a>(cluster: &Cluster<'a>, (osd, _, name): &User) -> &'a str 
     paths.find_map(|pair| pair.strip_prefix(name.as_str())?.strip_prefix('=')).unwrap_or_default()
 }
 
-fn device_ls(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn device_ls(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let all = devices(cluster);
     let v: Vec<Value> = all.iter().map(|(id, u)| device_json(cluster, id, u)).collect();
     render(a, &Value::Array(v), || {
@@ -105,7 +105,7 @@ fn device_ls(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     })
 }
 
-fn device_by(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn device_by(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let by_host = a.prefix == "device ls-by-host";
     let who = need(a, if by_host { "host" } else { "who" })?;
     let mut all = devices(cluster);
@@ -134,7 +134,7 @@ fn device_by(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     })
 }
 
-fn device_info(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn device_info(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let id = need(a, "devid")?;
     match devices(cluster).get(&id) {
         Some(u) => as_json(a, &device_json(cluster, &id, u)),
@@ -143,7 +143,7 @@ fn device_info(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
 }
 
 /// The command's device, which an OSD must have.
-fn known(cluster: &Cluster<'_>, a: &Ask) -> Result<String, (Errno, String)> {
+fn known(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<String, (Errno, String)> {
     let id = need(a, "devid")?;
     if devices(cluster).contains_key(&id) {
         Ok(id)
@@ -152,15 +152,15 @@ fn known(cluster: &Cluster<'_>, a: &Ask) -> Result<String, (Errno, String)> {
     }
 }
 
-fn health_metrics(_: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn health_metrics(_: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut history: History = cluster.stored(&History::key(&known(cluster, a)?)).unwrap_or_default();
     history.0.retain(|sample, _| a.str("sample").is_none_or(|wanted| wanted == *sample));
     command::text(command::print::pretty(&json!(history)))
 }
 
 /// The steward reads all disks, whichever is named.
-fn scrape(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, asked: Asked) {
-    let answer = match asked.ask.has("devid").then(|| known(cluster, &asked.ask)) {
+fn scrape(_: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, deferred: DeferredCommand) {
+    let answer = match deferred.request.has("devid").then(|| known(cluster, &deferred.request)) {
         Some(Err(refusal)) => Err(refusal),
         _ if !cluster.keys.contains_key(keys::LEASE) => fail(Errno::EAGAIN, steward_core::NO_STEWARD),
         _ => {
@@ -168,20 +168,25 @@ fn scrape(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, asked: Asked
             done("")
         }
     };
-    out.answers.push((asked.token, answer));
+    out.answers.push((deferred.token, answer));
 }
 
 /// The checks follow each sample at once.
-fn check_health(_: &mut Manager, _: &Cluster<'_>, _: &mut Orders, _: &Ask) -> Answer {
+fn check_health(_: &mut Manager, _: &Cluster<'_>, _: &mut ManagerEffects, _: &CommandRequest) -> Answer {
     done("")
 }
 
-fn monitoring(_: &mut Manager, _: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn monitoring(_: &mut Manager, _: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     out.set_option(devices::MONITORING, if a.prefix.ends_with(" on") { "true" } else { "false" });
     done("")
 }
 
-fn life_expectancy(_: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn life_expectancy(
+    _: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &CommandRequest,
+) -> Answer {
     let key = format!("{EXPECTANCY}{}", need(a, "devid")?);
     if a.prefix.contains("rm-") {
         out.remove_key(&key);

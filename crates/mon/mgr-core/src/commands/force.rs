@@ -2,8 +2,8 @@
 
 use super::run::Run::{self, Change};
 use crate::shards::primary_shard;
-use crate::{Cluster, Manager, Orders};
-use command::{Answer, Ask, fail, text_outs};
+use crate::{Cluster, Manager, ManagerEffects};
+use command::{Answer, CommandRequest, fail, text_outs};
 use messages::{MOsdForceRecovery, Message};
 use std::collections::{BTreeMap, BTreeSet};
 use types::pgstat::pg_state;
@@ -49,7 +49,7 @@ const CANCEL: u8 = 4;
 fn pgs_arg(
     mgr: &Manager,
     cluster: &Cluster<'_>,
-    a: &Ask,
+    a: &CommandRequest,
 ) -> Result<(BTreeSet<PgId>, String), (Errno, String)> {
     let (mut pgs, mut text) = (BTreeSet::new(), String::new());
     if a.prefix.starts_with("osd pool") {
@@ -76,7 +76,7 @@ fn pgs_arg(
 }
 
 /// A PG that needs no order is no error: the operator's script may race with the cluster.
-fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let (pgs, mut text) = pgs_arg(mgr, cluster, a)?;
     let job = if a.prefix.ends_with("backfill") { BACKFILL } else { RECOVERY };
     let cancel = a.prefix.contains("cancel");
@@ -100,7 +100,7 @@ fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) ->
         }
     }
     error = error.filter(|_| by_primary.is_empty());
-    let order = a.prefix.rsplit(' ').next().unwrap_or_default();
+    let verb = a.prefix.rsplit(' ').next().unwrap_or_default();
     for (osd, pgs) in by_primary {
         let Some(daemon) = mgr.daemons.values().find(|d| d.osd == Some(osd)) else {
             text += &format!("osd.{osd} is not currently connected; ");
@@ -108,7 +108,7 @@ fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) ->
             continue;
         };
         let names: Vec<String> = pgs.iter().map(PgId::to_string).collect();
-        text += &format!("instructing pg(s) [{}] on osd.{osd} to {order}; ", names.join(","));
+        text += &format!("instructing pg(s) [{}] on osd.{osd} to {verb}; ", names.join(","));
         let m = MOsdForceRecovery {
             fsid: cluster.fsid,
             forced_pgs: pgs.into_iter().map(|pg| primary_shard(cluster.osdmap, pg)).collect(),

@@ -5,7 +5,7 @@ use crate::counters::Counters;
 use crate::space::{PoolSpace, pool_space};
 use crate::{Cluster, Manager};
 use command::print::python;
-use command::{Answer, Ask, Format, as_json, text};
+use command::{Answer, CommandRequest, Format, as_json, text};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -27,17 +27,17 @@ fn cell(text: impl Into<String>) -> Cell {
 /// Python's PrettyTable without a border, as stock's `status` module sets it up: cells in the middle, two
 /// spaces behind each.
 fn pretty_table(head: &[&str], rows: &[Vec<Cell>]) -> String {
-    let seen = |s: &str| s.chars().count();
+    let text_width = |s: &str| s.chars().count();
     let width = |col: usize| {
         rows.iter()
             .filter_map(|r| r.get(col))
-            .map(|c| seen(&c.text))
-            .chain([seen(head[col])])
+            .map(|c| text_width(&c.text))
+            .chain([text_width(head[col])])
             .max()
             .unwrap_or(0)
     };
     let centre = |out: &mut String, text: &str, style: &str, width: usize| {
-        let (have, excess) = (seen(text), width - seen(text));
+        let (have, excess) = (text_width(text), width - text_width(text));
         // Of an odd excess the greater half goes behind a text of odd length and before one of even length.
         let left = if excess % 2 == 1 && have % 2 == 0 { excess / 2 + 1 } else { excess / 2 };
         out.push_str(&" ".repeat(left));
@@ -171,7 +171,7 @@ fn clients_of(mgr: &Manager, f: &Filesystem) -> u64 {
 /// Names of the MDS daemons by their version.
 type Versions = BTreeMap<String, Vec<String>>;
 
-fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let want = a.str("fs");
     let m = cluster.fsmap;
     let all: Vec<&Filesystem> =

@@ -5,7 +5,7 @@ use crate::hierarchy::{Node, node_json, show_name, strays, walk, weightf};
 use crate::pgmap::PgMap;
 use crate::{Cluster, Manager};
 use command::print::{Align, TextTable, byte_u, compact};
-use command::{Answer, Ask, Format, as_json, fail, text};
+use command::{Answer, CommandRequest, Format, as_json, fail, text};
 use crush::to_f32;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ fn used(s: &StoreStatfs) -> [u64; 3] {
 }
 
 /// The OSDs that a filter leaves: those of a device class, of a pool, or below a bucket.
-fn filter(pgmap: &PgMap, m: &OsdMap, a: &Ask) -> Result<Option<BTreeSet<i32>>, (Errno, String)> {
+fn filter(pgmap: &PgMap, m: &OsdMap, a: &CommandRequest) -> Result<Option<BTreeSet<i32>>, (Errno, String)> {
     let (Some(by), Some(name)) = (a.str("filter_by"), a.str("filter")) else { return Ok(None) };
     let c = &m.crush;
     let found = match by.as_str() {
@@ -234,7 +234,7 @@ fn sizes(s: &StoreStatfs) -> [String; 6] {
     [s.total, s.used_raw(), data, omap, meta, s.available].map(byte_u)
 }
 
-fn df(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn df(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let only = match filter(&mgr.pgmap, cluster.osdmap, a) {
         Ok(only) => only,
         Err((e, text)) => return fail(e, text),

@@ -5,7 +5,7 @@ use crate::pgmap::PgMap;
 use crate::summary::{client_rate, rates_json, recovery_json, recovery_lines, recovery_rate};
 use crate::{Cluster, Manager};
 use command::print::{Align, TextTable, compact};
-use command::{Answer, Ask, Format, fail, render, text};
+use command::{Answer, CommandRequest, Format, fail, render, text};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use types::osdmap::{OsdMap, state};
@@ -18,7 +18,7 @@ pub(super) const TABLE: &[(&str, Run)] = &[
     ("osd blocked-by", Read(blocked_by)),
 ];
 
-fn perf(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn perf(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let ms = |ns: u64| ns / 1_000_000;
     let infos: Vec<Value> = mgr
         .pgmap
@@ -66,7 +66,7 @@ fn short(bytes: u64) -> String {
     format!("{v:.0}E")
 }
 
-fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let m = cluster.osdmap;
     let mut v = Vec::new();
     let (l, r) = (Align::Left, Align::Right);
@@ -111,7 +111,7 @@ fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     })
 }
 
-fn pool_stats(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn pool_stats(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let m = cluster.osdmap;
     let ids: Vec<PoolId> = match a.str("pool_name") {
         Some(n) => match m.pool_by_name(&n) {
@@ -155,7 +155,7 @@ fn pool_stats_json(pgmap: &PgMap, m: &OsdMap, id: PoolId) -> Value {
     })
 }
 
-fn blocked_by(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn blocked_by(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut n: BTreeMap<OsdId, u64> = BTreeMap::new();
     for s in mgr.pgmap.pgs.values() {
         s.blocked_by.iter().for_each(|o| *n.entry(*o).or_insert(0) += 1);

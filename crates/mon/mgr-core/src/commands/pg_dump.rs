@@ -7,7 +7,7 @@ use crate::pgmap::PgMap;
 use crate::shards::osd_list as list;
 use crate::{Cluster, Manager};
 use command::print::{Align, TextTable, byte_u, compact, pretty, pretty_timespan_span};
-use command::{Answer, Ask, Format, text_outs};
+use command::{Answer, CommandRequest, Format, text_outs};
 use serde_json::{Map, Value, json};
 use types::osdmap::OsdMap;
 use types::pgstat::{ObjectStatSum, PgStat, pg_state};
@@ -249,7 +249,7 @@ impl Parts {
     }
 }
 
-pub(super) fn dump(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+pub(super) fn dump(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut parts = Parts(a.list("dumpcontents"));
     if parts.0.is_empty() {
         parts.0.push("all".into());
@@ -335,12 +335,12 @@ fn plain(pgmap: &PgMap, map: &OsdMap, parts: &Parts) -> String {
     s
 }
 
-pub(super) fn dump_json(mgr: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+pub(super) fn dump_json(mgr: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     let all = json!({"pg_ready": true, "pg_map": all_json(&mgr.pgmap, cluster.osdmap)});
     text_outs(compact(&all) + "\n", "dumped all")
 }
 
-pub(super) fn dump_pools_json(mgr: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+pub(super) fn dump_pools_json(mgr: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     let all = json!({"pg_ready": true, "pool_stats": pools_json(&mgr.pgmap, cluster.osdmap)});
     text_outs(compact(&all) + "\n", "dumped pools")
 }

@@ -7,7 +7,7 @@ use super::run::Run::{self, Read};
 use crate::summary::{client_rate, rates_json, recovery_json, recovery_lines, recovery_rate};
 use crate::{Cluster, Manager};
 use command::print::{byte_u, compact, pretty};
-use command::{Answer, Ask, Format, as_json, fail, need, render, text};
+use command::{Answer, CommandRequest, Format, as_json, fail, need, render, text};
 use serde_json::{Value, json};
 use types::pgstat::{ObjectStatSum, PgStat, pg_state};
 use types::{Errno, OsdId, PgId, PoolId, Utime};
@@ -25,7 +25,7 @@ pub(super) const TABLE: &[(&str, Run)] = &[
     ("pg debug", Read(debug)),
 ];
 
-fn stat(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn stat(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let m = &mgr.pgmap;
     let (sum, space) = (m.total(), m.osd_sum());
     let mut states = m.states_by_count();
@@ -63,7 +63,7 @@ fn stat(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
 }
 
 /// An OSD that the map has.
-fn osd_arg(cluster: &Cluster<'_>, a: &Ask) -> Result<OsdId, (Errno, String)> {
+fn osd_arg(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<OsdId, (Errno, String)> {
     let Some(osd) = osd_number(&need(a, "osd")?) else {
         return Err((Errno::EINVAL, "bad or missing field 'osd'".to_owned()));
     };
@@ -79,7 +79,7 @@ fn state_bits(name: &str) -> Option<u64> {
 }
 
 /// The pool that `pg ls-by-pool` and `pg ls` name, by name or number.
-fn pool_arg(cluster: &Cluster<'_>, a: &Ask) -> Result<Option<PoolId>, (Errno, String)> {
+fn pool_arg(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<Option<PoolId>, (Errno, String)> {
     let none = |what: String| (Errno::ENOENT, format!("pool {what} does not exist"));
     if let Some(name) = a.str("poolstr") {
         return cluster.osdmap.pool_by_name(&name).map(Some).ok_or_else(|| none(name));
@@ -90,21 +90,21 @@ fn pool_arg(cluster: &Cluster<'_>, a: &Ask) -> Result<Option<PoolId>, (Errno, St
 }
 
 /// Bits of the states that are asked for; 0 for all.
-fn states_arg(a: &Ask) -> Result<u64, (Errno, String)> {
-    let mut wanted = 0;
+fn states_arg(a: &CommandRequest) -> Result<u64, (Errno, String)> {
+    let mut states = 0;
     for s in a.list("states").iter().filter(|s| *s != "all") {
-        wanted |= state_bits(s).ok_or_else(|| {
+        states |= state_bits(s).ok_or_else(|| {
             let choices = pg_state::name((1 << 32) - 1);
             (Errno::EINVAL, format!("'{s}' is not a valid pg state, available choices: {choices}"))
         })?;
     }
-    Ok(wanted)
+    Ok(states)
 }
 
-fn ls(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn ls(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let pool = pool_arg(cluster, a)?;
     let osd = if a.has("osd") { Some(osd_arg(cluster, a)?) } else { None };
-    let wanted = states_arg(a)?;
+    let states = states_arg(a)?;
     let primary = a.prefix == "pg ls-by-primary";
     let is_on = |s: &PgStat, o: OsdId| match primary {
         true => s.acting_primary == o,
@@ -115,7 +115,7 @@ fn ls(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
         .pgs
         .iter()
         .filter(|(pg, _)| pool.is_none_or(|p| p == pg.pool))
-        .filter(|(_, s)| wanted == 0 || s.state & wanted != 0)
+        .filter(|(_, s)| states == 0 || s.state & states != 0)
         .filter(|(_, s)| osd.is_none_or(|o| is_on(s, o)))
         .map(|(pg, s)| (pg, &**s))
         .collect();
@@ -124,7 +124,7 @@ fn ls(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     render(a, &v, || if rows.is_empty() { String::new() } else { ls_table(cluster.now, &rows) })
 }
 
-fn dump_stuck(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn dump_stuck(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let ops = a.list("stuckops");
     let threshold =
         a.int("threshold").unwrap_or_else(|| cluster.settings.num("mon_pg_stuck_threshold") as i64).max(0);
@@ -154,19 +154,19 @@ fn dump_stuck(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
     Ok(o)
 }
 
-fn debug(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn debug(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let some = |what: fn(&ObjectStatSum) -> i64| mgr.pgmap.pgs.values().any(|s| what(&s.stats.sum) > 0);
     let yes = match a.str("debugop").as_deref() {
         None | Some("unfound_objects_exist") => some(|s| s.num_objects_unfound),
         Some("degraded_pgs_exist") => some(|s| s.num_objects_degraded),
         Some(_) => return fail(Errno::EINVAL, format!("No handler found for '{}'", a.prefix)),
     };
-    let word = if yes { "TRUE\n" } else { "FALSE\n" };
+    let label = if yes { "TRUE\n" } else { "FALSE\n" };
     // With a format asked for, stock's envelope of PG commands follows, empty.
     let ready = json!({ "pg_ready": true });
     text(match a.format() {
-        Format::Plain => word.to_owned(),
-        Format::Json => word.to_owned() + &compact(&ready),
-        _ => word.to_owned() + &pretty(&ready),
+        Format::Plain => label.to_owned(),
+        Format::Json => label.to_owned() + &compact(&ready),
+        _ => label.to_owned() + &pretty(&ready),
     })
 }

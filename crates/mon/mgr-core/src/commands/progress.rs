@@ -2,9 +2,9 @@
 
 use super::run::Run::{self, Change, Read};
 use crate::progress::{COMPLETED_KEY, Progress};
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use command::print::pretty;
-use command::{Answer, Ask, text, text_outs};
+use command::{Answer, CommandRequest, text, text_outs};
 use serde_json::Value;
 use types::osdmap::OsdMap;
 
@@ -38,9 +38,16 @@ pub(crate) fn map_changed(mgr: &mut Manager, cluster: &Cluster<'_>, before: &Osd
 }
 
 /// Somebody says how far an event is.
-pub(crate) fn told(all: &mut Progress, c: &Cluster<'_>, id: &str, message: &str, refs: Value, part: f64) {
+pub(crate) fn update_event(
+    all: &mut Progress,
+    c: &Cluster<'_>,
+    id: &str,
+    message: &str,
+    refs: Value,
+    part: f64,
+) {
     if enabled(c) {
-        all.told(id, message, refs, part, c.now);
+        all.update_remote(id, message, refs, part, c.now);
     }
 }
 
@@ -54,55 +61,55 @@ pub(crate) fn ended(
     failed: Option<String>,
 ) {
     if enabled(c) {
-        all.told(id, message, refs, 0.0, c.now);
+        all.update_remote(id, message, refs, 0.0, c.now);
         all.ended(id, failed, c.now);
     }
 }
 
 /// Looks how far everything is, and keeps completed events.
-pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders) {
+pub(crate) fn tick(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects) {
     if mgr.progress.is_busy() {
-        mgr.progress.look(&mgr.pgmap, cluster.osdmap.epoch, cluster.now, || cluster.new_id());
+        mgr.progress.refresh(&mgr.pgmap, cluster.osdmap.epoch, cluster.now, || cluster.new_id());
     }
     keep(mgr, cluster, out);
 }
 
-fn keep(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders) {
+fn keep(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects) {
     let max = cluster.options.get(MAX).and_then(|v| v.parse().ok()).unwrap_or(MAX_DEFAULT);
     if let Some(kept) = mgr.progress.take_changed(max) {
         out.set_key(COMPLETED_KEY, &kept);
     }
 }
 
-fn list(mgr: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+fn list(mgr: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     match mgr.progress.text(cluster.now) {
         Some(t) => text(t),
         None => text_outs("", "Nothing in progress"),
     }
 }
 
-fn json(mgr: &Manager, cluster: &Cluster<'_>, _: &Ask) -> Answer {
+fn json(mgr: &Manager, cluster: &Cluster<'_>, _: &CommandRequest) -> Answer {
     text(pretty(&mgr.progress.json(cluster.now)))
 }
 
-fn clear(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, _: &Ask) -> Answer {
+fn clear(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, _: &CommandRequest) -> Answer {
     mgr.progress.clear();
     keep(mgr, cluster, out);
     text("")
 }
 
-fn on_off(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn on_off(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let on = a.prefix == "progress on";
-    let word = if on { "enabled" } else { "disabled" };
+    let label = if on { "enabled" } else { "disabled" };
     if enabled(cluster) == on {
-        return text_outs("", format!("progress already {word}!"));
+        return text_outs("", format!("progress already {label}!"));
     }
     out.set_option(ENABLED, if on { "true" } else { "false" });
     if !on {
         mgr.progress.clear();
         keep(mgr, cluster, out);
     }
-    text_outs("", format!("progress {word}"))
+    text_outs("", format!("progress {label}"))
 }
 
 #[cfg(test)]
@@ -126,13 +133,13 @@ mod tests {
         let osd = w.mgr.pgmap.pgs.values().next().unwrap().acting[0];
         mark(&mut w, osd, 0);
         w.report_as(|_| MOVING, |_| Default::default());
-        assert!(w.tick(1).wishes.is_empty(), "nothing is complete");
+        assert!(w.tick(1).mon_commands.is_empty(), "nothing is complete");
         let v = w.json(r#"{"prefix":"progress json"}"#);
         assert_eq!(v["events"][0]["message"], format!("Rebalancing after osd.{osd} marked out"));
         assert_eq!(v["events"][1]["message"], "Global Recovery Event");
         w.report_as(|_| CLEAN, |_| Default::default());
-        let wishes = w.tick(1).wishes;
-        assert_eq!((wishes.len(), &wishes[0]["prefix"]), (1, &"config-key set".into()));
+        let mon_commands = w.tick(1).mon_commands;
+        assert_eq!((mon_commands.len(), &mon_commands[0]["prefix"]), (1, &"config-key set".into()));
         let v = w.json(r#"{"prefix":"progress json"}"#);
         assert_eq!(v["completed"].as_array().unwrap().len(), 2);
         // The next manager reads them from the keys.

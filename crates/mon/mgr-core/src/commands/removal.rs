@@ -5,9 +5,9 @@
 
 use super::args::{joined, osd_number, osds_arg};
 use super::run::Run::{self, Change, Read};
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use command::print::{compact, pretty};
-use command::{Answer, Ask, Format, Output, as_json, done, fail, text_outs};
+use command::{Answer, CommandRequest, Format, Output, as_json, done, fail, text_outs};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::pgstat::pg_state;
@@ -87,7 +87,7 @@ impl Offline {
     }
 }
 
-fn ok_to_stop(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn ok_to_stop(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut ids = osds_arg(cluster, a, "ids")?;
     let max = a.int("max").unwrap_or(1).clamp(1, 10_000) as usize;
     let mut r = Offline::of(mgr, cluster, &ids);
@@ -215,7 +215,7 @@ impl Safety {
     }
 }
 
-fn safe_to_destroy(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn safe_to_destroy(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let ids = osds_arg(cluster, a, "ids")?;
     let s = Safety::of(mgr, cluster, &ids)?;
     if a.format() != Format::Plain {
@@ -229,7 +229,7 @@ fn safe_to_destroy(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
 }
 
 /// `osd destroy` and `osd purge`: asks the monitors, if it is safe or forced.
-fn destroy(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn destroy(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let Some(osd) = a.str("id").as_deref().and_then(osd_number) else {
         return fail(Errno::EINVAL, "must specify OSD id");
     };
@@ -245,11 +245,11 @@ fn destroy(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) 
                      permanent data loss.";
         return fail(e, format!("{text}\n{force}"));
     }
-    let mut order = a.map.clone();
-    order.insert("prefix".into(), format!("{}-actual", a.prefix).into());
+    let mut command_map = a.map.clone();
+    command_map.insert("prefix".into(), format!("{}-actual", a.prefix).into());
     // The monitors ask whether somebody is sure. By now it is.
-    order.insert("yes_i_really_mean_it".into(), true.into());
-    out.answered_by = Some(Value::Object(order));
+    command_map.insert("yes_i_really_mean_it".into(), true.into());
+    out.answered_by = Some(Value::Object(command_map));
     done("")
 }
 
@@ -279,11 +279,11 @@ mod tests {
             lines[0].starts_with("OSD(s) 1 have ") && lines[0].ends_with(" pgs currently mapped to them. ")
         );
         assert!(lines[1].starts_with("You can proceed by passing --force, but be warned that "));
-        assert!(out.answered_by.is_none() && out.wishes.is_empty());
+        assert!(out.answered_by.is_none() && out.mon_commands.is_empty());
         let (_, out) = w.run(r#"{"prefix":"osd purge","id":"osd.1","force":true}"#);
-        let order = out.answered_by.expect("the monitors are asked");
-        assert_eq!((&order["prefix"], &order["id"]), (&"osd purge-actual".into(), &"osd.1".into()));
-        assert_eq!(order["yes_i_really_mean_it"], true);
+        let forwarded = out.answered_by.expect("the monitors are asked");
+        assert_eq!((&forwarded["prefix"], &forwarded["id"]), (&"osd purge-actual".into(), &"osd.1".into()));
+        assert_eq!(forwarded["yes_i_really_mean_it"], true);
     }
 
     #[test]
@@ -291,10 +291,11 @@ mod tests {
         let mut w = World::new(4, 8);
         down(&mut w, 1);
         w.report();
-        for (command, order) in [("osd destroy", "osd destroy-actual"), ("osd purge", "osd purge-actual")] {
+        for (command, forwarded) in [("osd destroy", "osd destroy-actual"), ("osd purge", "osd purge-actual")]
+        {
             let (answer, out) = w.run(&format!(r#"{{"prefix":"{command}","id":1}}"#));
             assert!(answer.is_ok(), "{answer:?}");
-            assert_eq!(out.answered_by.expect("the monitors are asked")["prefix"], order);
+            assert_eq!(out.answered_by.expect("the monitors are asked")["prefix"], forwarded);
         }
         assert_eq!(w.run(r#"{"prefix":"osd purge"}"#).0.unwrap_err().1, "must specify OSD id");
     }
@@ -331,8 +332,8 @@ mod tests {
         let member = |at: usize| types::pgstat::PgShard { osd: acting[at], shard: types::ShardId(at as i8) };
         (stat.state, stat.avail_no_missing) =
             (pg_state::ACTIVE | pg_state::DEGRADED, vec![member(0), member(1)]);
-        let ask = |osd| format!(r#"{{"prefix":"osd ok-to-stop","ids":["{osd}"]}}"#);
-        let codes: Vec<i32> = acting.iter().map(|osd| w.run(&ask(*osd)).0.unwrap().ret).collect();
+        let command = |osd| format!(r#"{{"prefix":"osd ok-to-stop","ids":["{osd}"]}}"#);
+        let codes: Vec<i32> = acting.iter().map(|osd| w.run(&command(*osd)).0.unwrap().ret).collect();
         assert_eq!(codes, [-16, -16, 0]);
     }
 

@@ -3,9 +3,9 @@
 //! The new weights are one wish: `osd reweightn`.
 
 use super::run::Run::{self, Change, Read};
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use command::print::fmt_g;
-use command::{Answer, Ask, Format, Output, as_json, text};
+use command::{Answer, CommandRequest, Format, Output, as_json, text};
 use crush::to_f32;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ struct Plan {
     no_increasing: bool,
 }
 
-fn plan(cluster: &Cluster<'_>, a: &Ask) -> Result<Plan, (Errno, String)> {
+fn plan(cluster: &Cluster<'_>, a: &CommandRequest) -> Result<Plan, (Errno, String)> {
     let p = Plan {
         oload: a.int("oload").unwrap_or(120),
         max_change: a.float("max_change").unwrap_or_else(|| cluster.settings.num("mon_reweight_max_change")),
@@ -212,7 +212,11 @@ fn with_weights(m: &OsdMap, changes: &Weights) -> OsdMap {
 }
 
 /// The answer, and the weights that it speaks of.
-fn planned(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Result<(Output, Weights), (Errno, String)> {
+fn planned(
+    mgr: &Manager,
+    cluster: &Cluster<'_>,
+    a: &CommandRequest,
+) -> Result<(Output, Weights), (Errno, String)> {
     let m = cluster.osdmap;
     let mut pools = BTreeSet::new();
     let by_pg = a.prefix.ends_with("by-pg");
@@ -258,18 +262,23 @@ fn planned(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Result<(Output, Wei
     Ok((out, changes))
 }
 
-fn reweight(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn reweight(
+    mgr: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &CommandRequest,
+) -> Answer {
     let (answer, changes) = planned(mgr, cluster, a)?;
     if !changes.is_empty() {
         let weights: Map<String, Value> =
             changes.iter().map(|(o, _, w)| (o.to_string(), w.to_string().into())).collect();
         let weights = Value::Object(weights).to_string();
-        out.wishes.push(json!({"prefix": "osd reweightn", "weights": weights}));
+        out.mon_commands.push(json!({"prefix": "osd reweightn", "weights": weights}));
     }
     Ok(answer)
 }
 
-fn test(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
+fn test(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     Ok(Output { outs: "no change".into(), ..planned(mgr, cluster, a)?.0 })
 }
 
@@ -287,16 +296,16 @@ mod tests {
     }
 
     #[test]
-    fn new_weights_are_one_wish() {
+    fn new_weights_are_one_command() {
         let mut w = World::new(4, 64);
         report(&mut w);
         let (tried, none) = w.run(r#"{"prefix":"osd test-reweight-by-utilization"}"#);
-        assert!(none.wishes.is_empty());
+        assert!(none.mon_commands.is_empty());
         let (done, out) = w.run(r#"{"prefix":"osd reweight-by-utilization"}"#);
         assert_eq!(tried.unwrap().data, done.unwrap().data);
-        assert_eq!((out.wishes.len(), &out.wishes[0]["prefix"]), (1, &"osd reweightn".into()));
+        assert_eq!((out.mon_commands.len(), &out.mon_commands[0]["prefix"]), (1, &"osd reweightn".into()));
         // The fullest OSD loses a twentieth, as much as one step may change.
-        assert_eq!(out.wishes[0]["weights"], r#"{"2":"62260"}"#);
+        assert_eq!(out.mon_commands[0]["weights"], r#"{"2":"62260"}"#);
     }
 
     #[test]
@@ -304,6 +313,6 @@ mod tests {
         let mut w = World::new(4, 64);
         w.report_as(|_| CLEAN, |_| Default::default());
         let (refused, out) = w.run(r#"{"prefix":"osd reweight-by-utilization"}"#);
-        assert!(refused.unwrap_err().1.starts_with("Refusing to reweight") && out.wishes.is_empty());
+        assert!(refused.unwrap_err().1.starts_with("Refusing to reweight") && out.mon_commands.is_empty());
     }
 }

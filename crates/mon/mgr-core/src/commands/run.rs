@@ -1,16 +1,16 @@
 //! [`Run`]: a command's handler, by what it may do.
 
-use crate::asked::Asked;
-use crate::{Cluster, Manager, Orders};
-use command::{Answer, Ask};
+use crate::deferred::DeferredCommand;
+use crate::{Cluster, Manager, ManagerEffects};
+use command::{Answer, CommandRequest};
 
 /// See the module's documentation.
 #[derive(Clone, Copy)]
 pub enum Run {
     /// Only reads.
-    Read(fn(&Manager, &Cluster<'_>, &Ask) -> Answer),
+    Read(fn(&Manager, &Cluster<'_>, &CommandRequest) -> Answer),
     /// Changes the manager's memory, or gives orders.
-    Change(fn(&mut Manager, &Cluster<'_>, &mut Orders, &Ask) -> Answer),
-    /// The same with help from the worker: its answer comes by [`Orders::answers`], now or later.
-    Later(fn(&mut Manager, &Cluster<'_>, &mut Orders, Asked)),
+    Change(fn(&mut Manager, &Cluster<'_>, &mut ManagerEffects, &CommandRequest) -> Answer),
+    /// The same with help from the worker: its answer comes by [`ManagerEffects::answers`], now or later.
+    Later(fn(&mut Manager, &Cluster<'_>, &mut ManagerEffects, DeferredCommand)),
 }

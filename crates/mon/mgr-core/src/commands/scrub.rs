@@ -3,8 +3,8 @@
 use super::args::{joined, osds_arg};
 use super::run::Run::{self, Change};
 use crate::shards::primary_shard;
-use crate::{Cluster, Manager, Orders};
-use command::{Answer, Ask, fail, need, text, text_outs};
+use crate::{Cluster, Manager, ManagerEffects};
+use command::{Answer, CommandRequest, fail, need, text, text_outs};
 use messages::{MOsdScrub2, Message};
 use std::collections::BTreeMap;
 use types::{Errno, OsdId, PgId};
@@ -22,7 +22,7 @@ pub(super) const TABLE: &[(&str, Run)] = &[
 ];
 
 /// The last word of the command: `scrub`, `deep-scrub` or `repair`.
-fn action(a: &Ask) -> &str {
+fn action(a: &CommandRequest) -> &str {
     a.prefix.rsplit(' ').next().unwrap_or("scrub")
 }
 
@@ -42,7 +42,7 @@ fn require_scrubs(
 fn send(
     mgr: &Manager,
     cluster: &Cluster<'_>,
-    out: &mut Orders,
+    out: &mut ManagerEffects,
     osd: OsdId,
     pgs: Vec<PgId>,
     what: &str,
@@ -59,7 +59,12 @@ fn send(
     true
 }
 
-fn scrub_pg(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn scrub_pg(
+    mgr: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &CommandRequest,
+) -> Answer {
     let t = need(a, "pgid")?;
     let Ok(pg) = t.parse::<PgId>() else { return fail(Errno::EINVAL, format!("invalid pgid '{t}'")) };
     if !cluster.osdmap.pg_exists(pg) {
@@ -75,7 +80,12 @@ fn scrub_pg(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask)
     text_outs("", format!("instructing pg {pg} on osd.{osd} to {}", action(a)))
 }
 
-fn scrub_osds(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn scrub_osds(
+    mgr: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &CommandRequest,
+) -> Answer {
     let ids = osds_arg(cluster, a, "who")?;
     if let Some(o) = ids.iter().find(|o| !cluster.osdmap.exists(**o)) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
@@ -84,8 +94,8 @@ fn scrub_osds(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &As
     let (mut sent, mut not) = (Vec::new(), Vec::new());
     for o in ids {
         let pgs = mgr.pgmap.pgs.iter().filter(|(_, s)| s.acting_primary == o).map(|(p, _)| *p).collect();
-        let told = cluster.osdmap.is_up(o) && send(mgr, cluster, out, o, pgs, action(a));
-        if told { sent.push(o) } else { not.push(o) }
+        let was_sent = cluster.osdmap.is_up(o) && send(mgr, cluster, out, o, pgs, action(a));
+        if was_sent { sent.push(o) } else { not.push(o) }
     }
     let not_up = format!("osd(s) {} are not up", joined(not.iter().copied()));
     if sent.is_empty() {
@@ -98,7 +108,12 @@ fn scrub_osds(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &As
     text_outs("", t)
 }
 
-fn scrub_pools(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn scrub_pools(
+    mgr: &mut Manager,
+    cluster: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &CommandRequest,
+) -> Answer {
     for n in a.list("who") {
         let Some(id) = cluster.osdmap.pool_by_name(&n) else {
             return fail(Errno::ENOENT, format!("unrecognized pool '{n}'"));

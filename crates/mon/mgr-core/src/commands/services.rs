@@ -4,7 +4,7 @@
 use super::run::Run::{self, Read};
 use crate::{Cluster, Manager, services};
 use command::print::byte_u;
-use command::{Answer, Ask, as_json, fail, text};
+use command::{Answer, CommandRequest, as_json, fail, text};
 use serde_json::{Map, Value, json};
 use types::Errno;
 
@@ -15,11 +15,11 @@ pub(super) const TABLE: &[(&str, Run)] = &[
     ("iostat", Read(iostat)),
 ];
 
-fn dump(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn dump(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     as_json(a, &services::json(mgr.service_map()))
 }
 
-fn status(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
+fn status(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut out: Map<String, Value> = Map::new();
     for ((service, id), h) in mgr.services.heard() {
         let s = out.entry(service.clone()).or_insert_with(|| json!({}));
@@ -29,11 +29,11 @@ fn status(mgr: &Manager, _: &Cluster<'_>, a: &Ask) -> Answer {
     as_json(a, &Value::Object(out))
 }
 
-fn orch(_: &Manager, _: &Cluster<'_>, _: &Ask) -> Answer {
+fn orch(_: &Manager, _: &Cluster<'_>, _: &CommandRequest) -> Answer {
     fail(Errno::ENOENT, "No orchestrator configured (try `ceph orch set backend`)")
 }
 
-fn iostat(mgr: &Manager, _: &Cluster<'_>, _: &Ask) -> Answer {
+fn iostat(mgr: &Manager, _: &Cluster<'_>, _: &CommandRequest) -> Answer {
     let r = mgr.pgmap.rates();
     let bytes = |n| format!("{}/s", byte_u(n));
     let cells = [

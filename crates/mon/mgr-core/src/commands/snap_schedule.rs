@@ -1,8 +1,8 @@
 //! `fs snap-schedule *`, as stock's module `snap_schedule` answers it. The steward takes the snapshots.
 
 use super::run::Run::{self, Change, Read};
-use crate::{Cluster, Manager, Orders};
-use command::{Answer, Ask, Format, done, fail, need, text};
+use crate::{Cluster, Manager, ManagerEffects};
+use command::{Answer, CommandRequest, Format, done, fail, need, text};
 use schedule::{Retention, Span};
 use serde_json::{Map, Value, json};
 use steward_core::fs_schedules::{FsPath, Repeat};
@@ -30,7 +30,7 @@ fn key(entry: &FsPath) -> String {
 }
 
 /// The entry of the command's folder, which may be empty.
-fn entry(c: &Cluster<'_>, a: &Ask) -> Result<FsPath, Refusal> {
+fn entry(c: &Cluster<'_>, a: &CommandRequest) -> Result<FsPath, Refusal> {
     let first = || c.fsmap.filesystems.values().next().map(|fs| fs.mds_map.fs_name.clone());
     let fs = a.str("fs").or_else(first).ok_or((Errno::ENOENT, "no filesystem found".to_owned()))?;
     let given = a.str("path").unwrap_or("/".into());
@@ -42,7 +42,7 @@ fn entry(c: &Cluster<'_>, a: &Ask) -> Result<FsPath, Refusal> {
     Ok(c.stored(&key(&new)).unwrap_or(new))
 }
 
-fn existing(c: &Cluster<'_>, a: &Ask) -> Result<FsPath, Refusal> {
+fn existing(c: &Cluster<'_>, a: &CommandRequest) -> Result<FsPath, Refusal> {
     let entry = entry(c, a)?;
     if entry.repeats.is_empty() {
         Err((Errno::ENOENT, format!("SnapSchedule for {} not found", entry.path)))
@@ -51,7 +51,7 @@ fn existing(c: &Cluster<'_>, a: &Ask) -> Result<FsPath, Refusal> {
     }
 }
 
-fn start(a: &Ask) -> Result<Option<i64>, Refusal> {
+fn start(a: &CommandRequest) -> Result<Option<i64>, Refusal> {
     let parse = |text: String| {
         schedule::parse_time(&text).ok_or((Errno::ENOENT, format!("Invalid isoformat string: '{text}'")))
     };
@@ -59,14 +59,14 @@ fn start(a: &Ask) -> Result<Option<i64>, Refusal> {
 }
 
 /// Tells the schedules that the command names.
-fn named(a: &Ask) -> Result<impl Fn(&Repeat) -> bool, Refusal> {
+fn named(a: &CommandRequest) -> Result<impl Fn(&Repeat) -> bool, Refusal> {
     let (text, start) = (a.str("repeat"), start(a)?);
     Ok(move |repeat: &Repeat| {
         text.as_ref().is_none_or(|t| *t == repeat.text) && start.is_none_or(|s| s == repeat.start)
     })
 }
 
-fn save(out: &mut Orders, entry: &FsPath, what: &str) -> Answer {
+fn save(out: &mut ManagerEffects, entry: &FsPath, what: &str) -> Answer {
     match entry.repeats.is_empty() {
         true => out.remove_key(&key(entry)),
         false => out.set_key(&key(entry), &json!(entry).to_string()),
@@ -82,7 +82,7 @@ fn rules_json(keep: Retention) -> Map<String, Value> {
     rules(keep).into_iter().map(|(letter, count)| (letter.into(), count.into())).collect()
 }
 
-fn status(_: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
+fn status(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let (entry, state) = (entry(c, a)?, c.stored::<State>(keys::STATE).unwrap_or_default());
     let time = |time: i64| schedule::timestamp(time).strftime("%FT%T").to_string();
     let report = |repeat: &Repeat| {
@@ -105,7 +105,7 @@ fn status(_: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
     })
 }
 
-fn list(_: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
+fn list(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let top = entry(c, a)?;
     let below = format!("{}/", key(&top).trim_end_matches('/'));
     let others = c.keys.keys().filter(|k| a.flag("recursive") && k.starts_with(&below) && **k != key(&top));
@@ -133,7 +133,7 @@ fn list(_: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
     }
 }
 
-fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let (mut entry, text, now) = (entry(c, a)?, need(a, "snap_schedule")?, i64::from(c.now.sec));
     if c.fsmap.fs_by_name(&entry.fs).is_none() {
         return fail(Errno::EINVAL, format!("no such filesystem: {}", entry.fs));
@@ -153,7 +153,7 @@ fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
     save(out, &entry, "Schedule set for")
 }
 
-fn remove(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn remove(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let (mut entry, is_named) = (existing(c, a)?, named(a)?);
     if !entry.repeats.iter().any(&is_named) {
         return fail(Errno::ENOENT, format!("No schedule found for {}", a.text("repeat")));
@@ -162,7 +162,7 @@ fn remove(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer
     save(out, &entry, "Schedule removed for")
 }
 
-fn activate(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn activate(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let (mut entry, is_named, is_active) = (existing(c, a)?, named(a)?, a.prefix.ends_with(" activate"));
     entry
         .repeats
@@ -173,7 +173,7 @@ fn activate(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answ
 }
 
 /// Takes `h 24`, or `24h4w`.
-fn retention(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+fn retention(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
     let (mut entry, adds) = (existing(c, a)?, a.prefix.ends_with("add"));
     let spec = format!("{}{}", a.text("retention_count"), need(a, "retention_spec_or_period")?);
     for rule in spec.split_inclusive(|c: char| !c.is_ascii_digit()) {

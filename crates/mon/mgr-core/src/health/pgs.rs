@@ -16,24 +16,24 @@ const PEERING: Duration = Duration::from_secs(5);
 
 /// PGs with one kind of trouble.
 #[derive(Default)]
-struct Trouble {
+struct PgProblems {
     /// How many, by stock's word.
-    words: BTreeMap<&'static str, usize>,
+    by_state: BTreeMap<&'static str, usize>,
     /// A line for each PG.
     detail: Vec<String>,
 }
 
-impl Trouble {
-    fn count(&mut self, word: &'static str) {
-        *self.words.entry(word).or_insert(0) += 1;
+impl PgProblems {
+    fn count(&mut self, state: &'static str) {
+        *self.by_state.entry(state).or_insert(0) += 1;
     }
     fn total(&self) -> usize {
-        self.words.values().sum()
+        self.by_state.values().sum()
     }
     /// `1 pg down, 3 pgs peering`.
     fn summary(&self) -> String {
-        let one = |(word, n): (&&str, &usize)| format!("{n} {} {word}", pgs(*n));
-        self.words.iter().map(one).collect::<Vec<_>>().join(", ")
+        let one = |(state, n): (&&str, &usize)| format!("{n} {} {state}", pgs(*n));
+        self.by_state.iter().map(one).collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -42,14 +42,14 @@ fn pgs(n: usize) -> &'static str {
 }
 
 /// A PG that is not well, with all that the lines say of it.
-struct Patient<'a> {
+struct UnhealthyPg<'a> {
     pg: PgId,
     stat: &'a PgStat,
     now: Utime,
     stuck: Duration,
 }
 
-impl Patient<'_> {
+impl UnhealthyPg<'_> {
     fn is(&self, bits: u64) -> bool {
         self.stat.state & bits != 0
     }
@@ -86,7 +86,7 @@ impl Patient<'_> {
         if self.is(pg_state::ACTIVE) && !self.is(pg_state::STALE) {
             return None;
         }
-        let (word, grace) = if self.is(pg_state::STALE) {
+        let (state, grace) = if self.is(pg_state::STALE) {
             ("stale", Duration::ZERO)
         } else if self.is(pg_state::DOWN) {
             ("down", Duration::ZERO)
@@ -103,20 +103,20 @@ impl Patient<'_> {
 
         // A PG that keeps changing its state, and never serves, runs out of time as well.
         let is_due = self.age(self.stat.last_change) >= grace || self.age(self.stat.last_active) > self.stuck;
-        is_due.then_some(word)
+        is_due.then_some(state)
     }
 }
 
 /// All PGs that are not well.
 #[derive(Default)]
-struct Ward {
-    unavailable: Trouble,
-    degraded: Trouble,
-    damaged: Trouble,
-    no_room: Vec<String>,
+struct UnhealthyPgs {
+    unavailable: PgProblems,
+    degraded: PgProblems,
+    damaged: PgProblems,
+    too_full: Vec<String>,
 }
 
-impl Ward {
+impl UnhealthyPgs {
     /// Nobody has reported the PG for `silence`.
     fn unknown(&mut self, pg: PgId, silence: Duration) {
         if silence > SILENCE {
@@ -128,11 +128,11 @@ impl Ward {
         }
     }
 
-    fn admit(&mut self, p: &Patient<'_>) {
+    fn admit(&mut self, p: &UnhealthyPg<'_>) {
         let s = p.stat;
-        if let Some(word) = p.unavailable() {
-            self.unavailable.count(word);
-            let what = if word == "stale" { "stale" } else { "inactive" };
+        if let Some(state) = p.unavailable() {
+            self.unavailable.count(state);
+            let what = if state == "stale" { "stale" } else { "inactive" };
             self.unavailable.detail.push(p.line_since(what, s.last_active));
         }
         if p.is(pg_state::DEGRADED | pg_state::UNDERSIZED) && p.is(pg_state::ACTIVE) {
@@ -157,12 +157,12 @@ impl Ward {
             self.damaged.detail.push(format!("{}, {} unfound", p.line(), s.stats.sum.num_objects_unfound));
         }
         if p.is(pg_state::RECOVERY_TOOFULL | pg_state::BACKFILL_TOOFULL) {
-            self.no_room.push(p.line());
+            self.too_full.push(p.line());
         }
     }
 
     fn report(self, sum: &ObjectStatSum, out: &mut HealthCheckMap) {
-        let Ward { unavailable, degraded, damaged, no_room } = self;
+        let UnhealthyPgs { unavailable, degraded, damaged, too_full } = self;
         let (warn, err) = (HealthStatus::Warn, HealthStatus::Err);
         if unavailable.total() > 0 {
             let text = format!("Reduced data availability: {}", unavailable.summary());
@@ -185,14 +185,14 @@ impl Ward {
             let text = format!("Possible data damage: {}", damaged.summary());
             out.add("PG_DAMAGED", err, text, damaged.total(), damaged.detail);
         }
-        if !no_room.is_empty() {
-            let n = no_room.len();
+        if !too_full.is_empty() {
+            let n = too_full.len();
             let text = format!(
                 "Low space hindering backfill (add storage if this doesn't resolve itself): {n} {} \
                  backfill_toofull",
                 pgs(n)
             );
-            out.add("PG_BACKFILL_FULL", warn, text, n, no_room);
+            out.add("PG_BACKFILL_FULL", warn, text, n, too_full);
         }
     }
 }
@@ -200,17 +200,17 @@ impl Ward {
 /// Adds the checks. The manager has listened for `listening`; trouble that lasts for `stuck` is called so.
 pub fn checks(pgmap: &PgMap, now: Utime, listening: Duration, stuck: Duration, out: &mut HealthCheckMap) {
     let stuck = stuck.max(Duration::from_secs(1));
-    let mut ward = Ward::default();
+    let mut unhealthy = UnhealthyPgs::default();
     for (pg, stat) in &pgmap.pgs {
         match stat.state {
-            0 => ward.unknown(*pg, listening),
+            0 => unhealthy.unknown(*pg, listening),
             // Most PGs are well, and there are many.
             s if s & !pg_state::CLEAN == pg_state::ACTIVE => {}
-            _ => ward.admit(&Patient { pg: *pg, stat, now, stuck }),
+            _ => unhealthy.admit(&UnhealthyPg { pg: *pg, stat, now, stuck }),
         }
     }
     let sum = pgmap.total();
-    ward.report(&sum, out);
+    unhealthy.report(&sum, out);
     objects(&sum, out);
 }
 
@@ -238,12 +238,12 @@ mod tests {
         let ago = |secs: u64| Utime::ZERO + Duration::from_secs(1000 - secs);
         let last_active = active.map_or(Utime::ZERO, ago);
         let stat = PgStat { state, last_change: ago(changed), last_active, ..PgStat::default() };
-        Patient { pg: PgId::new(1, 0), stat: &stat, now: ago(0), stuck: STUCK }.unavailable()
+        UnhealthyPg { pg: PgId::new(1, 0), stat: &stat, now: ago(0), stuck: STUCK }.unavailable()
     }
 
     #[test]
     fn no_state_excuses_an_inactive_pg_for_ever() {
-        for (state, word) in [
+        for (state, label) in [
             (pg_state::CREATING, "inactive"),
             (pg_state::CREATING | pg_state::UNDERSIZED | pg_state::INCOMPLETE, "incomplete"),
             (pg_state::CREATING | pg_state::STALE, "stale"),
@@ -253,8 +253,8 @@ mod tests {
         ] {
             let name = pg_state::name(state);
             assert_eq!(alarm(state, 2, Some(2)), None, "{name} at first");
-            assert_eq!(alarm(state, 61, None), Some(word), "{name} that was never active");
-            assert_eq!(alarm(state, 2, Some(61)), Some(word), "{name} that keeps changing");
+            assert_eq!(alarm(state, 61, None), Some(label), "{name} that was never active");
+            assert_eq!(alarm(state, 2, Some(61)), Some(label), "{name} that keeps changing");
         }
     }
 

@@ -24,35 +24,35 @@ fn host(a: &AddrVec) -> String {
 }
 
 /// One word of what a daemon said of itself.
-fn word<'a>(said: Option<&'a Texts>, key: &str) -> &'a str {
-    said.and_then(|m| m.get(key)).map_or("", String::as_str)
+fn metadata_value<'a>(metadata: Option<&'a Texts>, key: &str) -> &'a str {
+    metadata.and_then(|m| m.get(key)).map_or("", String::as_str)
 }
 
 /// Monitors, and the active manager, which is one of them.
 pub fn mons(p: &mut Page, c: &Cluster<'_>) {
     for (rank, name) in c.monmap.ranks.iter().enumerate() {
         let (daemon, rank) = (format!("mon.{name}"), rank.to_string());
-        let said = c.mon_metadata.get(name);
+        let metadata = c.mon_metadata.get(name);
         let addr = c.monmap.mons.get(name).map(|m| host(&m.public_addrs)).unwrap_or_default();
         let labels = [
             ("ceph_daemon", daemon.as_str()),
-            ("hostname", word(said, "hostname")),
+            ("hostname", metadata_value(metadata, "hostname")),
             ("public_addr", addr.as_str()),
             ("rank", rank.as_str()),
-            ("ceph_version", word(said, "ceph_version")),
+            ("ceph_version", metadata_value(metadata, "ceph_version")),
         ];
         p.untyped("mon_metadata", "MON Metadata", &labels, 1.0);
-        let here = f64::from(u8::from(c.quorum.contains(name)));
-        p.gauge("mon_quorum_status", "Monitors in quorum", &labels[..1], here);
+        let in_quorum = f64::from(u8::from(c.quorum.contains(name)));
+        p.gauge("mon_quorum_status", "Monitors in quorum", &labels[..1], in_quorum);
     }
     let active = &c.mgrmap.active_name;
     if !active.is_empty() {
         let daemon = format!("mgr.{active}");
-        let said = c.mon_metadata.get(active);
+        let metadata = c.mon_metadata.get(active);
         let labels = [
             ("ceph_daemon", daemon.as_str()),
-            ("hostname", word(said, "hostname")),
-            ("ceph_version", word(said, "ceph_version")),
+            ("hostname", metadata_value(metadata, "hostname")),
+            ("ceph_version", metadata_value(metadata, "ceph_version")),
         ];
         p.gauge("mgr_metadata", "MGR metadata", &labels, 0.0);
         p.gauge("mgr_status", "MGR status (0=standby, 1=active)", &labels[..1], 1.0);
@@ -83,31 +83,31 @@ pub fn osds(p: &mut Page, mgr: &Manager, c: &Cluster<'_>) {
 
 fn osd_metadata(p: &mut Page, c: &Cluster<'_>, o: OsdId, daemon: &str) {
     let m = c.osdmap;
-    let said = |k: &str| c.osd_meta(o, k);
+    let metadata = |k: &str| c.osd_meta(o, k);
     let addr = |all: &[AddrVec]| all.get(o.0 as usize).map(host).unwrap_or_default();
     let (public, cluster) = (addr(&m.client_addrs), addr(&m.cluster_addrs));
     let labels = [
-        ("back_iface", said("back_iface")),
+        ("back_iface", metadata("back_iface")),
         ("ceph_daemon", daemon),
         ("cluster_addr", cluster.as_str()),
         ("device_class", m.crush.device_class(o.0).unwrap_or("")),
-        ("front_iface", said("front_iface")),
-        ("hostname", said("hostname")),
-        ("objectstore", said("osd_objectstore")),
+        ("front_iface", metadata("front_iface")),
+        ("hostname", metadata("hostname")),
+        ("objectstore", metadata("osd_objectstore")),
         ("public_addr", public.as_str()),
-        ("ceph_version", said("ceph_version")),
+        ("ceph_version", metadata("ceph_version")),
     ];
     p.untyped("osd_metadata", "OSD Metadata", &labels, 1.0);
-    let node = said("bluestore_bdev_dev_node");
+    let node = metadata("bluestore_bdev_dev_node");
     if !node.is_empty() && node != "unknown" {
         let labels = [
             ("ceph_daemon", daemon),
             ("device", node),
-            ("db_device", said("bluefs_db_dev_node")),
-            ("wal_device", said("bluefs_wal_dev_node")),
-            ("instance", said("hostname")),
-            ("devices", said("devices")),
-            ("device_ids", said("device_ids")),
+            ("db_device", metadata("bluefs_db_dev_node")),
+            ("wal_device", metadata("bluefs_wal_dev_node")),
+            ("instance", metadata("hostname")),
+            ("devices", metadata("devices")),
+            ("device_ids", metadata("device_ids")),
         ];
         p.untyped("disk_occupation", "Associate Ceph daemon with disk used", &labels, 1.0);
     }
@@ -136,16 +136,16 @@ pub fn mdss(p: &mut Page, c: &Cluster<'_>) {
         ];
         p.untyped("fs_metadata", "FS Metadata", &labels, 1.0);
         for i in m.mds_info.values() {
-            let said = c.mds_metadata.get(&i.global_id.to_string());
+            let metadata = c.mds_metadata.get(&i.global_id.to_string());
             let (daemon, rank) = (format!("mds.{}", i.name), i.rank.to_string());
             let addr = bare(&i.addrs.legacy_or_front());
             let labels = [
                 ("ceph_daemon", daemon.as_str()),
                 ("fs_id", id.as_str()),
-                ("hostname", word(said, "hostname")),
+                ("hostname", metadata_value(metadata, "hostname")),
                 ("public_addr", addr.as_str()),
                 ("rank", rank.as_str()),
-                ("ceph_version", word(said, "ceph_version")),
+                ("ceph_version", metadata_value(metadata, "ceph_version")),
             ];
             p.untyped("mds_metadata", "MDS Metadata", &labels, 1.0);
         }

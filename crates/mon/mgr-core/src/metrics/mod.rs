@@ -40,7 +40,7 @@ impl Manager {
             let labels = [("name", code.as_str()), ("severity", c.severity.name())];
             p.gauge("health_detail", "healthcheck status by type (0=inactive, 1=active)", &labels, 1.0);
         }
-        for d in self.daemons.values().filter(|d| d.slow.told) {
+        for d in self.daemons.values().filter(|d| d.slow.is_reported) {
             let labels = [("type", "SLOW_OPS"), ("ceph_daemon", d.name.as_str())];
             let help = "Health metrics for Ceph daemons";
             p.gauge("daemon_health_metrics", help, &labels, d.slow.number as f64);

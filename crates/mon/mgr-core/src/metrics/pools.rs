@@ -115,8 +115,8 @@ pub fn pgs(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
         let (total, states) = by.entry(pg.pool).or_default();
         *total += 1;
         let name = pg_state::name(s.state);
-        for word in name.split('+') {
-            if let Some(known) = STATES.iter().find(|n| **n == word) {
+        for state in name.split('+') {
+            if let Some(known) = STATES.iter().find(|n| **n == state) {
                 *states.entry(known).or_insert(0) += 1;
             }
         }

@@ -4,11 +4,11 @@ use super::action::Action;
 use super::job::{Done, Job, TASKS};
 use super::spec::ImageSpec;
 use super::state::Purpose;
+use super::task_request::TaskRequest;
 use super::tasks::{Refs, State, Task};
 use super::texts::{Failure, Later, line, missing, not_ready, rbd};
-use super::wanted::Wanted;
 use super::working;
-use crate::{Asked, Cluster, Manager, Orders};
+use crate::{Cluster, DeferredCommand, Manager, ManagerEffects};
 use command::print::{python, python_indented};
 use serde_json::Value;
 use types::Errno;
@@ -23,8 +23,13 @@ fn answer_of_same(mgr: &mut Manager, refs: &Refs, token: u64) -> Option<Later> {
     Some(Ok(Some(line(python(&task.json())))))
 }
 
-pub(super) fn add(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Asked) -> Later {
-    let (action, argument) = match a.ask.prefix.strip_prefix("rbd task add ").unwrap_or_default() {
+pub(super) fn add(
+    mgr: &mut Manager,
+    c: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &DeferredCommand,
+) -> Later {
+    let (action, argument) = match a.request.prefix.strip_prefix("rbd task add ").unwrap_or_default() {
         "flatten" => (Action::Flatten, "image_spec"),
         "remove" => (Action::Remove, "image_spec"),
         "trash remove" => (Action::TrashRemove, "image_id_spec"),
@@ -32,82 +37,82 @@ pub(super) fn add(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Aske
         "migration commit" => (Action::MigrationCommit, "image_spec"),
         _ => (Action::MigrationAbort, "image_spec"),
     };
-    let spec = ImageSpec::read(c, &a.ask.str(argument).ok_or_else(|| missing(argument))?)?;
+    let spec = ImageSpec::read(c, &a.request.str(argument).ok_or_else(|| missing(argument))?)?;
     if !(a.may_use)(&spec.pool, &spec.namespace) {
         let why = format!("not authorized on pool={}, namespace={}", spec.pool, spec.namespace);
         return Err((Errno::EACCES, why));
     }
-    let at = spec.place(c)?;
+    let at = spec.pool_namespace(c)?;
     if !mgr.rbd.knows(c, at.pool) {
         return not_ready();
     }
-    let wanted = Wanted { token: a.token, action, spec, at: at.clone() };
-    let image = wanted.spec.image.clone();
+    let request = TaskRequest { token: a.token, action, spec, at: at.clone() };
+    let image = request.spec.image.clone();
     let job = match action {
         Action::TrashRemove => {
             // Also when it is removed from there already.
-            if let Some(answer) = answer_of_same(mgr, &wanted.refs(None), a.token) {
+            if let Some(answer) = answer_of_same(mgr, &request.refs(None), a.token) {
                 return answer;
             }
-            Job::LookInTrash(at, image)
+            Job::FindInTrash(at, image)
         }
-        _ => Job::LookAt(at, image),
+        _ => Job::StatImage(at, image),
     };
-    mgr.rbd.begin(job, Purpose::Add(wanted), out);
+    mgr.rbd.begin(job, Purpose::Add(request), out);
     Ok(None)
 }
 
 /// The image was looked at.
-pub(super) fn looked(
+pub(super) fn on_lookup(
     mgr: &mut Manager,
     c: &Cluster<'_>,
-    out: &mut Orders,
-    wanted: Wanted,
+    out: &mut ManagerEffects,
+    request: TaskRequest,
     found: Result<Done, Errno>,
 ) {
-    let token = wanted.token;
-    let answer = add_found(mgr, c, out, wanted, found);
+    let token = request.token;
+    let answer = add_found(mgr, c, out, request, found);
     out.answers.extend(answer.transpose().map(|a| (token, a)));
 }
 
 fn add_found(
     mgr: &mut Manager,
     c: &Cluster<'_>,
-    out: &mut Orders,
-    wanted: Wanted,
+    out: &mut ManagerEffects,
+    request: TaskRequest,
     found: Result<Done, Errno>,
 ) -> Later {
-    let in_trash = wanted.action == Action::TrashRemove;
+    let in_trash = request.action == Action::TrashRemove;
     let image = match found {
-        Ok(Done::Image(seen)) => Some(seen),
+        Ok(Done::Image(info)) => Some(info),
         Ok(_) => None,
         Err(Errno::ENOENT) if !in_trash => None,
         Err(e) if in_trash => return Err((e, rbd(e, "error retrieving image from trash"))),
-        Err(e) => return Err((e, rbd(e, &format!("error opening image {}", wanted.spec.image)))),
+        Err(e) => return Err((e, rbd(e, &format!("error opening image {}", request.spec.image)))),
     };
-    let refs = wanted.refs(image.as_ref().map(|i| i.id.clone()));
-    if let Some(answer) = answer_of_same(mgr, &refs, wanted.token) {
+    let refs = request.refs(image.as_ref().map(|i| i.id.clone()));
+    if let Some(answer) = answer_of_same(mgr, &refs, request.token) {
         return answer;
     }
     if !in_trash {
-        wanted.check(image.as_ref())?;
+        request.check(image.as_ref())?;
     }
-    let (id, message) = (c.new_id(), wanted.message());
-    let task = mgr.rbd.tasks.add(wanted.at.clone(), refs, message, id.clone(), wanted.token);
+    let (id, message) = (c.new_id(), request.message());
+    let task = mgr.rbd.tasks.add(request.at.clone(), refs, message, id.clone(), request.token);
     let value = Some(python(&task.json()));
-    let job = Job::Keep { at: wanted.at, object: TASKS, key: task.key(), value };
+    let job = Job::Keep { at: request.at, object: TASKS, key: task.key(), value };
     mgr.rbd.begin(job, Purpose::New(id), out);
     Ok(None)
 }
 
 /// The task that a command names, if its sender may see it.
-fn named<'a>(mgr: &'a mut Manager, a: &Asked, id: &str) -> Result<&'a mut Task, Failure> {
+fn named<'a>(mgr: &'a mut Manager, a: &DeferredCommand, id: &str) -> Result<&'a mut Task, Failure> {
     let task = mgr.rbd.tasks.get(id).filter(|t| (a.may_use)(&t.refs.pool, &t.refs.namespace));
     task.ok_or_else(|| (Errno::ENOENT, format!("No such task {id}")))
 }
 
-pub(super) fn list(mgr: &mut Manager, a: &Asked) -> Later {
-    let shown = match a.ask.str("task_id").filter(|id| !id.is_empty()) {
+pub(super) fn list(mgr: &mut Manager, a: &DeferredCommand) -> Later {
+    let shown = match a.request.str("task_id").filter(|id| !id.is_empty()) {
         Some(id) => named(mgr, a, &id)?.json(),
         None => {
             let mut all = mgr.rbd.tasks.list();
@@ -118,8 +123,13 @@ pub(super) fn list(mgr: &mut Manager, a: &Asked) -> Later {
     Ok(Some(line(python_indented(&shown))))
 }
 
-pub(super) fn cancel(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Asked) -> Later {
-    let id = a.ask.str("task_id").ok_or_else(|| missing("task_id"))?;
+pub(super) fn cancel(
+    mgr: &mut Manager,
+    c: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    a: &DeferredCommand,
+) -> Later {
+    let id = a.request.str("task_id").ok_or_else(|| missing("task_id"))?;
     named(mgr, a, &id)?;
     working::cancel(mgr, c, out, a.token, &id);
     Ok(None)

@@ -19,7 +19,7 @@ pub struct JobId(pub u64);
 
 /// A pool's namespace; the default one is empty.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct PoolNamespace {
     /// The pool.
     pub pool: PoolId,
     /// The namespace.
@@ -32,13 +32,13 @@ pub enum Job {
     /// Reads what is kept in a pool: [`Done::Pool`].
     ReadPool(PoolId),
     /// Looks at an image by its name: [`Done::Image`], or ENOENT.
-    LookAt(Place, String),
+    StatImage(PoolNamespace, String),
     /// ENOENT unless an image with this id is in the trash.
-    LookInTrash(Place, String),
+    FindInTrash(PoolNamespace, String),
     /// Sets a key of an object, or removes it.
     Keep {
         /// Where the object is.
-        at: Place,
+        at: PoolNamespace,
         /// The object.
         object: &'static str,
         /// The key.
@@ -49,7 +49,7 @@ pub enum Job {
     /// The work of a task. It says how far it is.
     Work {
         /// Where the image is.
-        at: Place,
+        at: PoolNamespace,
         /// The work.
         action: Action,
         /// The image's name; empty for one in the trash.
@@ -58,11 +58,11 @@ pub enum Job {
         id: String,
     },
     /// Removes all from the trash whose time has come.
-    Purge(Place),
+    Purge(PoolNamespace),
     /// Takes a mirror snapshot of the image with this id, if it is primary.
-    MirrorSnapshot(Place, String),
+    MirrorSnapshot(PoolNamespace, String),
     /// Names of a place's images by id: [`Done::Names`].
-    Names(Place),
+    Names(PoolNamespace),
 }
 
 /// How a job ended well.
@@ -71,16 +71,16 @@ pub enum Done {
     /// It is done.
     Nothing,
     /// Answers [`Job::ReadPool`].
-    Pool(Kept),
-    /// Answers [`Job::LookAt`].
-    Image(Seen),
+    Pool(PoolContents),
+    /// Answers [`Job::StatImage`].
+    Image(ImageInfo),
     /// Answers [`Job::Names`].
     Names(BTreeMap<String, String>),
 }
 
 /// The contents of a pool that the manager keeps there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Kept {
+pub struct PoolContents {
     /// Its namespaces, but for the default one.
     pub namespaces: Vec<String>,
     /// Tasks as JSON, each with its namespace.
@@ -105,7 +105,7 @@ pub struct Mirrored {
 
 /// An image as it was found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct ImageInfo {
     /// Its id.
     pub id: String,
     /// It is a clone.
@@ -118,13 +118,13 @@ pub struct Seen {
 
 /// An order to the worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum WorkerRequest {
     /// Begin a job.
     Begin(JobId, Job),
     /// End a job soon; it answers ECANCELED, unless it is done before.
     End(JobId),
     /// An order to the other worker, which has the volumes of CephFS.
-    Volumes(Box<crate::volumes::Order>),
+    Volumes(Box<crate::volumes::VolumeRequest>),
     /// Drop all jobs and the connection: the role is somebody else's, or begins anew.
     Stop,
 }

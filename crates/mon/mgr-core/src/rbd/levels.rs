@@ -1,12 +1,12 @@
 //! `rbd trash purge schedule *` and `rbd mirror snapshot schedule *`, and the work that they begin.
 
-use super::job::{Done, Job, MIRROR_SCHEDULES, Place, TRASH_SCHEDULES};
+use super::job::{Done, Job, MIRROR_SCHEDULES, PoolNamespace, TRASH_SCHEDULES};
 use super::schedule::Schedule;
 use super::spec::{Level, is_for_images};
-use super::state::{Known, Purpose, REFRESH, Support};
+use super::state::{PoolState, Purpose, REFRESH, Support};
 use super::texts::{Failure, Later, line, missing, not_ready, rados};
 use super::timetable::Timetable;
-use crate::{Asked, Cluster, Manager, Orders};
+use crate::{Cluster, DeferredCommand, Manager, ManagerEffects};
 use command::Output;
 use command::print::python_indented;
 use serde_json::{Value, json};
@@ -32,8 +32,13 @@ impl Kind {
 }
 const KINDS: [Kind; 2] = [Kind::Purge, Kind::MirrorSnapshot];
 
-pub(super) fn run(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, mut a: Asked) -> Later {
-    let (s, kind) = (&mut mgr.rbd, KINDS[usize::from(a.ask.prefix.starts_with("rbd mirror "))]);
+pub(super) fn run(
+    mgr: &mut Manager,
+    c: &Cluster<'_>,
+    out: &mut ManagerEffects,
+    mut a: DeferredCommand,
+) -> Later {
+    let (s, kind) = (&mut mgr.rbd, KINDS[usize::from(a.request.prefix.starts_with("rbd mirror "))]);
     // (A command may set the option and the next one come before that is committed.)
     s.follow_option(c);
     let new = Cell::new(None);
@@ -42,20 +47,20 @@ pub(super) fn run(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, mut a: A
         new.set((!is_there).then_some(pool));
         is_there
     };
-    let find = |at: &Place, name: &str| {
+    let find = |at: &PoolNamespace, name: &str| {
         // The name may be another image's by now.
         new.set(Some(at.pool));
         let is_it = |(level, image): &(&Level, &super::Mirrored)| {
-            image.name == name && level.place().as_ref() == Some(at)
+            image.name == name && level.pool_namespace().as_ref() == Some(at)
         };
         s.mirrored.iter().find(is_it).map(|(_, image)| image.id.clone())
     };
     let level =
-        Level::read(c, &a.ask.text("level_spec"), knows, (kind == Kind::MirrorSnapshot).then_some(&find));
-    if let (Some(pool), false) = (new.get(), a.looked) {
+        Level::read(c, &a.request.text("level_spec"), knows, (kind == Kind::MirrorSnapshot).then_some(&find));
+    if let (Some(pool), false) = (new.get(), a.looked_up) {
         // It may have been made a moment ago.
-        a.looked = true;
-        s.begin(Job::ReadPool(pool), Purpose::Ask(pool, a), out);
+        a.looked_up = true;
+        s.begin(Job::ReadPool(pool), Purpose::Command(pool, a), out);
         return Ok(None);
     }
     let level = level?;
@@ -64,21 +69,21 @@ pub(super) fn run(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, mut a: A
     if !(a.may_use)(pool, namespace) {
         return Err((Errno::EACCES, format!("not authorized on pool={pool}, namespace={namespace}")));
     }
-    match a.ask.prefix.rsplit(' ').next().unwrap_or_default() {
+    match a.request.prefix.rsplit(' ').next().unwrap_or_default() {
         "list" => {
             let table = if kind == Kind::Purge { &s.purges } else { &s.mirror_snapshots };
             Ok(Some(line(python_indented(&table.list(&level, |level| s.name(c, level))))))
         }
         "status" => Ok(Some(line(python_indented(&s.status(c, kind, &level))))),
-        word => change(s, c, out, &a, (kind, level), word == "add"),
+        verb => change(s, c, out, &a, (kind, level), verb == "add"),
     }
 }
 
 fn change(
     s: &mut Support,
     c: &Cluster<'_>,
-    out: &mut Orders,
-    a: &Asked,
+    out: &mut ManagerEffects,
+    a: &DeferredCommand,
     (kind, level): (Kind, Level),
     adds: bool,
 ) -> Later {
@@ -87,9 +92,9 @@ fn change(
         return not_ready();
     }
     let mut schedule = s.table(kind).get(&level);
-    let start = a.ask.text("start_time");
+    let start = a.request.text("start_time");
     let invalid = |why: String| -> Failure { (Errno::EINVAL, why) };
-    match a.ask.str("interval") {
+    match a.request.str("interval") {
         Some(every) if adds => schedule.add(&every, &start).map_err(invalid)?,
         Some(every) => schedule.remove(&every, &start).map_err(invalid)?,
         None if adds => return Err(missing("interval")),
@@ -105,11 +110,11 @@ fn change(
         }
         return Ok(Some(Output::default()));
     };
-    if let Some(Known::Read(_, read)) = s.pools.get_mut(&pool) {
+    if let Some(PoolState::Read(_, read)) = s.pools.get_mut(&pool) {
         // Its namespaces count from now on.
         *read = Utime::ZERO;
     }
-    let at = Place { pool, namespace: String::new() };
+    let at = PoolNamespace { pool, namespace: String::new() };
     let job = Job::Keep { at, object, key, value };
     s.begin(job, Purpose::Schedule(a.token, pool, object), out);
     Ok(None)
@@ -118,7 +123,7 @@ fn change(
 /// A schedule is in its pool, or could not be put there.
 pub(super) fn kept(
     mgr: &mut Manager,
-    out: &mut Orders,
+    out: &mut ManagerEffects,
     token: u64,
     pool: PoolId,
     object: &str,
@@ -152,9 +157,11 @@ impl Support {
     fn follow_members(&mut self, c: &Cluster<'_>, kind: Kind) {
         let mut members = BTreeSet::new();
         for (pool, known) in self.pools.iter().filter(|_| kind == Kind::Purge) {
-            if let Known::Read(namespaces, _) = known {
+            if let PoolState::Read(namespaces, _) = known {
                 let all = namespaces.iter().map(String::as_str).chain([""]);
-                members.extend(all.map(|n| Level::of(Place { pool: *pool, namespace: n.to_owned() }, None)));
+                members.extend(
+                    all.map(|n| Level::of(PoolNamespace { pool: *pool, namespace: n.to_owned() }, None)),
+                );
             }
         }
         let primary =
@@ -170,7 +177,7 @@ impl Support {
             return json!({"scheduled_images": Vec::from_iter(self.mirror_snapshots.turns(level).into_iter().map(json))});
         }
         let json = |(time, member): (String, &Level)| {
-            let Place { pool, namespace } = member.place()?;
+            let PoolNamespace { pool, namespace } = member.pool_namespace()?;
             let (id, name) = (pool.0.to_string(), c.osdmap.pool_name(pool).unwrap_or_default());
             Some(json!({"schedule_time": time, "pool_id": id, "pool_name": name, "namespace": namespace}))
         };
@@ -179,7 +186,7 @@ impl Support {
 }
 
 /// Follows changes of the option, of pools and of their namespaces.
-pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
+pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects) {
     let s = &mut mgr.rbd;
     s.follow_option(c);
     if s.purges.is_empty() && s.mirror_snapshots.is_empty() {
@@ -187,7 +194,7 @@ pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
     }
     let mut old = Vec::new();
     for (pool, known) in &mut s.pools {
-        if let Known::Read(_, at) = known
+        if let PoolState::Read(_, at) = known
             && c.now.since(*at) >= REFRESH
             && is_for_images(c, *pool)
         {
@@ -201,7 +208,7 @@ pub(super) fn tick(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
 }
 
 /// Begins the work whose turn it is.
-pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
+pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects) {
     let s = &mut mgr.rbd;
     for kind in KINDS {
         let running =
@@ -213,7 +220,7 @@ pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
         for _ in running..kind.facts().2 {
             let table = if kind == Kind::Purge { &mut s.purges } else { &mut s.mirror_snapshots };
             let Some(member) = table.take_due(c.now, &s.busy) else { break };
-            let Some(at) = member.place() else { continue };
+            let Some(at) = member.pool_namespace() else { continue };
             let job = match member.image.clone() {
                 Some(id) => Job::MirrorSnapshot(at, id),
                 None => Job::Purge(at),

@@ -4,7 +4,7 @@
 //! Mirrors stock's `rbd_support/perf.py`. OSDs count only while somebody asks: a question that nobody repeats
 //! ends after a minute.
 
-use super::job::Place;
+use super::job::PoolNamespace;
 use super::spec::is_for_images;
 use crate::Cluster;
 use messages::loads::{
@@ -30,12 +30,12 @@ const KINDS: [u8; 6] = [
 const OPS_OF: [Option<usize>; 6] = [None, None, None, None, Some(0), Some(1)];
 
 /// Images of each order that an OSD tells, and that an answer has.
-const TOLD_MAX: u64 = 256;
+const REPORTED_MAX: u64 = 256;
 const SHOWN_MAX: usize = 64;
 /// Images of one question. More are not counted.
 const IMAGES_MAX: usize = 10_000;
 /// Questions at a time.
-const ASKED_MAX: usize = 16;
+const QUERIES_MAX: usize = 16;
 /// The numbers of so much time are one step. Daemons report as often.
 const STEP: Duration = Duration::from_secs(5);
 const FORGET: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ const NAMES_OLD: Duration = Duration::from_secs(300);
 pub(super) type Scope = Option<(PoolId, Option<String>)>;
 type Numbers = [u64; 6];
 /// Place and id.
-type ImageKey = (Place, String);
+type ImageKey = (PoolNamespace, String);
 
 /// An image of one question.
 #[derive(Default)]
@@ -73,7 +73,7 @@ impl Image {
     }
 }
 
-struct Asked {
+struct ActiveQuery {
     query: LoadQuery,
     last: Utime,
     /// Numbers that OSDs told since the last step.
@@ -90,9 +90,9 @@ struct Names {
 /// See the module's documentation.
 #[derive(Default)]
 pub(super) struct Loads {
-    asked: BTreeMap<Scope, Asked>,
+    active: BTreeMap<Scope, ActiveQuery>,
     /// `None` while they are being read.
-    names: BTreeMap<Place, Option<Names>>,
+    names: BTreeMap<PoolNamespace, Option<Names>>,
     stepped: Utime,
 }
 
@@ -128,39 +128,41 @@ fn image_of(key: &LoadKey) -> Option<ImageKey> {
     let text = |part: usize, at: usize| std::str::from_utf8(key.get(part)?.get(at)?).ok();
     // (The data of an image may be in another pool than the image. Its objects' names say so.)
     let pool = Some(text(2, 0)?).filter(|p| !p.is_empty()).or(text(0, 0))?;
-    let place = Place { pool: PoolId(pool.parse().ok()?), namespace: text(1, 0)?.to_owned() };
-    Some((place, text(2, 1)?.to_owned()))
+    let pool_namespace =
+        PoolNamespace { pool: PoolId(pool.parse().ok()?), namespace: text(1, 0)?.to_owned() };
+    Some((pool_namespace, text(2, 1)?.to_owned()))
 }
 
 impl Loads {
     /// The questions for OSDs.
     pub fn queries(&self) -> LoadQueries {
-        let limits = || KINDS.map(|order_by| LoadLimit { order_by, max: TOLD_MAX }).to_vec();
-        self.asked.values().map(|a| (a.query.clone(), limits())).collect()
+        let limits = || KINDS.map(|order_by| LoadLimit { order_by, max: REPORTED_MAX }).to_vec();
+        self.active.values().map(|a| (a.query.clone(), limits())).collect()
     }
 
     /// True when this can be asked now.
-    pub fn has_room(&self, scope: &Scope) -> bool {
-        self.asked.len() < ASKED_MAX || self.asked.contains_key(scope)
+    pub fn has_capacity(&self, scope: &Scope) -> bool {
+        self.active.len() < QUERIES_MAX || self.active.contains_key(scope)
     }
     /// Somebody wants to know. True when that is new to the OSDs.
-    pub fn ask(&mut self, scope: &Scope, now: Utime) -> bool {
-        if let Some(a) = self.asked.get_mut(scope) {
+    pub fn add_query(&mut self, scope: &Scope, now: Utime) -> bool {
+        if let Some(a) = self.active.get_mut(scope) {
             a.last = now;
             return false;
         }
-        if self.asked.len() >= ASKED_MAX {
+        if self.active.len() >= QUERIES_MAX {
             return false;
         }
-        let new = Asked { query: query(scope), last: now, fresh: BTreeMap::new(), images: BTreeMap::new() };
-        self.asked.insert(scope.clone(), new);
+        let new =
+            ActiveQuery { query: query(scope), last: now, fresh: BTreeMap::new(), images: BTreeMap::new() };
+        self.active.insert(scope.clone(), new);
         true
     }
 
     /// An OSD's answers.
     pub fn take(&mut self, reports: &LoadReports) {
         for (query, report) in reports {
-            let Some(a) = self.asked.values_mut().find(|a| a.query == *query) else { continue };
+            let Some(a) = self.active.values_mut().find(|a| a.query == *query) else { continue };
             if report.counters != KINDS {
                 continue;
             }
@@ -178,57 +180,59 @@ impl Loads {
 
     /// Time has passed. Answers whether the OSDs need to hear of other questions.
     pub fn tick(&mut self, now: Utime) -> bool {
-        let before = self.asked.len();
-        self.asked.retain(|_, a| now.since(a.last) < FORGET);
-        if self.asked.is_empty() {
+        let before = self.active.len();
+        self.active.retain(|_, a| now.since(a.last) < FORGET);
+        if self.active.is_empty() {
             self.names.clear();
         }
         if now.since(self.stepped) >= STEP {
             self.stepped = now;
             self.names.retain(|_, names| names.as_ref().is_none_or(|n| now.since(n.read) < NAMES_OLD));
-            self.asked.values_mut().for_each(|a| a.step(now.sec.into()));
+            self.active.values_mut().for_each(|a| a.step(now.sec.into()));
         }
-        self.asked.len() != before
+        self.active.len() != before
     }
 
     /// Places with images whose names nobody knows. They are being read from now on.
-    pub fn nameless(&mut self) -> Vec<Place> {
-        let images = self.asked.values().flat_map(|a| a.images.keys());
-        let is_new = |(place, id): &&ImageKey| match self.names.get(place) {
+    pub fn nameless(&mut self) -> Vec<PoolNamespace> {
+        let images = self.active.values().flat_map(|a| a.images.keys());
+        let is_new = |(pool_namespace, id): &&ImageKey| match self.names.get(pool_namespace) {
             None => true,
             Some(None) => false,
             Some(Some(names)) => !names.by_id.contains_key(id),
         };
-        let places: BTreeSet<Place> = images.filter(is_new).map(|(place, _)| place.clone()).collect();
-        places.iter().for_each(|p| drop(self.names.insert(p.clone(), None)));
-        places.into_iter().collect()
+        let namespaces: BTreeSet<PoolNamespace> =
+            images.filter(is_new).map(|(pool_namespace, _)| pool_namespace.clone()).collect();
+        namespaces.iter().for_each(|p| drop(self.names.insert(p.clone(), None)));
+        namespaces.into_iter().collect()
     }
 
     /// The names of a place's images were read. Images without one are gone.
-    pub fn named(&mut self, place: Place, by_id: BTreeMap<String, String>, now: Utime) {
-        for a in self.asked.values_mut() {
-            a.images.retain(|(at, id), _| *at != place || by_id.contains_key(id));
+    pub fn named(&mut self, pool_namespace: PoolNamespace, by_id: BTreeMap<String, String>, now: Utime) {
+        for a in self.active.values_mut() {
+            a.images.retain(|(at, id), _| *at != pool_namespace || by_id.contains_key(id));
         }
-        self.names.insert(place, Some(Names { read: now, by_id }));
+        self.names.insert(pool_namespace, Some(Names { read: now, by_id }));
     }
 
-    fn name(&self, (place, id): &ImageKey) -> Option<&str> {
-        self.names.get(place)?.as_ref()?.by_id.get(id).map(String::as_str)
+    fn name(&self, (pool_namespace, id): &ImageKey) -> Option<&str> {
+        self.names.get(pool_namespace)?.as_ref()?.by_id.get(id).map(String::as_str)
     }
 
     /// The answer: rates, or sums since the question was asked first. The busiest images come first.
-    pub fn show(&self, c: &Cluster<'_>, scope: &Scope, order: usize, rates: bool) -> Value {
+    pub fn show(&self, c: &Cluster<'_>, scope: &Scope, sort_by: usize, rates: bool) -> Value {
         let mut images: Vec<(f64, &ImageKey, &Image)> = Vec::new();
-        if let Some(a) = self.asked.get(scope) {
-            images.extend(a.images.iter().map(|(k, i)| (i.rate(order), k, i)));
+        if let Some(a) = self.active.get(scope) {
+            images.extend(a.images.iter().map(|(k, i)| (i.rate(sort_by), k, i)));
         }
         images.sort_by(|a, b| b.0.total_cmp(&a.0));
         let (mut pools, mut shown) = (Vec::<String>::new(), Vec::new());
         for (_, key, image) in images.into_iter().take(SHOWN_MAX) {
-            let place = &key.0;
-            let pool = c.osdmap.pool_name(place.pool).filter(|_| is_for_images(c, place.pool));
+            let pool_namespace = &key.0;
+            let pool =
+                c.osdmap.pool_name(pool_namespace.pool).filter(|_| is_for_images(c, pool_namespace.pool));
             let (Some(pool), Some(name)) = (pool, self.name(key)) else { continue };
-            let pool = match place.namespace.as_str() {
+            let pool = match pool_namespace.namespace.as_str() {
                 "" => pool.to_owned(),
                 namespace => format!("{pool}/{namespace}"),
             };
@@ -245,15 +249,15 @@ impl Loads {
         }
         let pools: Map<String, Value> =
             pools.into_iter().enumerate().map(|(at, p)| (at.to_string(), p.into())).collect();
-        let word = if rates { "stat" } else { "counter" };
+        let label = if rates { "stat" } else { "counter" };
         json!({
-            "timestamp": f64::from(c.now.sec), format!("{word}_descriptors"): COUNTERS,
-            "pool_descriptors": pools, format!("{word}s"): shown,
+            "timestamp": f64::from(c.now.sec), format!("{label}_descriptors"): COUNTERS,
+            "pool_descriptors": pools, format!("{label}s"): shown,
         })
     }
 }
 
-impl Asked {
+impl ActiveQuery {
     fn step(&mut self, now: u64) {
         for (key, numbers) in std::mem::take(&mut self.fresh) {
             if self.images.len() < IMAGES_MAX || self.images.contains_key(&key) {
@@ -286,9 +290,9 @@ mod tests {
         let mut w = World::new(1, 1);
         w.for_images();
         let (mut l, all, mut now) = (Loads::default(), None, Utime::from_secs(1000));
-        assert!(l.ask(&all, now) && !l.ask(&all, now));
+        assert!(l.add_query(&all, now) && !l.add_query(&all, now));
         assert_eq!(l.queries().values().next().unwrap().len(), 6);
-        let place = Place { pool: POOL, namespace: "ns".into() };
+        let pool_namespace = PoolNamespace { pool: POOL, namespace: "ns".into() };
         for _ in 0..2 {
             // Two OSDs have objects of the image.
             l.take(&report(&all, "1", "ab", [10, 0, 4096, 0, 5000, 0]));
@@ -297,9 +301,9 @@ mod tests {
             now = now + STEP;
             assert!(!l.tick(now));
         }
-        assert_eq!(l.nameless(), std::slice::from_ref(&place));
+        assert_eq!(l.nameless(), std::slice::from_ref(&pool_namespace));
         assert!(l.nameless().is_empty());
-        l.named(place, [("ab".to_owned(), "image".to_owned())].into(), now);
+        l.named(pool_namespace, [("ab".to_owned(), "image".to_owned())].into(), now);
         let v = l.show(&w.cluster(), &all, 0, true);
         assert_eq!(v["pool_descriptors"], json!({"0": "p/ns"}));
         assert_eq!(v["stats"], json!([{"0/image": [3.0, 0.0, 1638.4, 0.0, 500.0, 0.0]}]));
@@ -316,17 +320,17 @@ mod tests {
     fn answers_to_nobody_and_broken_ones_are_left_out() {
         let (mut l, all) = (Loads::default(), None);
         l.take(&report(&all, "1", "ab", [1; 6]));
-        l.ask(&all, Utime::from_secs(1));
+        l.add_query(&all, Utime::from_secs(1));
         l.take(&report(&all, "x", "ab", [1; 6]));
         let mut short = report(&all, "", "ab", [1; 6]);
         let groups = &mut short.values_mut().next().unwrap().groups;
         groups.values_mut().for_each(|p| *p = p.slice(..9));
         l.take(&short);
         groups_with_odd_keys(&mut l, &all);
-        assert!(l.asked[&all].fresh.is_empty());
+        assert!(l.active[&all].fresh.is_empty());
         l.take(&report(&all, "", "ab", [1; 6]));
-        let (place, _) = l.asked[&all].fresh.keys().next().unwrap();
-        assert_eq!(place.pool, PoolId(5), "the object's own pool");
+        let (pool_namespace, _) = l.active[&all].fresh.keys().next().unwrap();
+        assert_eq!(pool_namespace.pool, PoolId(5), "the object's own pool");
     }
 
     fn groups_with_odd_keys(l: &mut Loads, all: &Scope) {

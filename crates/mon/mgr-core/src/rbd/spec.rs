@@ -1,6 +1,6 @@
 //! How commands name pools, images and levels of schedules: `pool/namespace/image`, `pool/namespace/`.
 
-use super::job::Place;
+use super::job::PoolNamespace;
 use super::texts::{Failure, no_pool};
 use crate::Cluster;
 use types::{Errno, PoolId};
@@ -27,9 +27,9 @@ impl ImageSpec {
         Ok(ImageSpec { pool: pool.to_owned(), namespace: namespace.to_owned(), image: (*image).to_owned() })
     }
 
-    pub fn place(&self, c: &Cluster<'_>) -> Result<Place, Failure> {
+    pub fn pool_namespace(&self, c: &Cluster<'_>) -> Result<PoolNamespace, Failure> {
         let pool = c.osdmap.pool_by_name(&self.pool).ok_or_else(|| no_pool(&self.pool))?;
-        Ok(Place { pool, namespace: self.namespace.clone() })
+        Ok(PoolNamespace { pool, namespace: self.namespace.clone() })
     }
 }
 impl std::fmt::Display for ImageSpec {
@@ -64,7 +64,7 @@ pub(super) struct Level {
 }
 
 /// Gives the id of an image by its name.
-pub(super) type Find<'a> = &'a dyn Fn(&Place, &str) -> Option<String>;
+pub(super) type Find<'a> = &'a dyn Fn(&PoolNamespace, &str) -> Option<String>;
 
 impl Level {
     /// From a command: ``, `pool/`, `pool//`, `pool/namespace/` or `pool[/namespace]/image`. `known` says
@@ -101,7 +101,7 @@ impl Level {
             let Some(find) = find.filter(|_| !image.is_empty()) else {
                 return Ok(Level { pool: Some(id), namespace: namespace.map(str::to_owned), image: None });
             };
-            let at = Place { pool: id, namespace: namespace.unwrap_or_default().to_owned() };
+            let at = PoolNamespace { pool: id, namespace: namespace.unwrap_or_default().to_owned() };
             let found =
                 find(&at, image).ok_or_else(|| format!("image {image} is not in snapshot mirror mode"))?;
             Ok(Level::of(at, Some(found)))
@@ -110,12 +110,12 @@ impl Level {
     }
 
     /// A namespace, or one of its images.
-    pub fn of(at: Place, image: Option<String>) -> Level {
+    pub fn of(at: PoolNamespace, image: Option<String>) -> Level {
         Level { pool: Some(at.pool), namespace: Some(at.namespace), image }
     }
     /// Its namespace, unless it is wider.
-    pub fn place(&self) -> Option<Place> {
-        Some(Place { pool: self.pool?, namespace: self.namespace.clone()? })
+    pub fn pool_namespace(&self) -> Option<PoolNamespace> {
+        Some(PoolNamespace { pool: self.pool?, namespace: self.namespace.clone()? })
     }
 
     /// From the key under which a schedule is kept: `2`, `2/`, `2/namespace`, `2/namespace/image`.
@@ -174,7 +174,7 @@ mod tests {
         }
         let spec = ImageSpec::read(&w.cluster(), "q/a").unwrap();
         let text = "[errno 2] RADOS object not found (error opening pool 'q')";
-        assert_eq!(spec.place(&w.cluster()), Err((Errno::ENOENT, text.to_owned())));
+        assert_eq!(spec.pool_namespace(&w.cluster()), Err((Errno::ENOENT, text.to_owned())));
     }
 
     #[test]

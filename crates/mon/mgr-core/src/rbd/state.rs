@@ -1,14 +1,14 @@
 //! [`Support`]: the memory of the manager's work with images.
 
-use super::job::{Done, Job, JobId, Kept, Mirrored, Order, Place};
+use super::job::{Done, Job, JobId, Mirrored, PoolContents, PoolNamespace, WorkerRequest};
 use super::loads::Loads;
 use super::schedule::Schedule;
 use super::spec::{Level, is_for_images};
+use super::task_request::TaskRequest;
 use super::tasks::Tasks;
 use super::timetable::Timetable;
-use super::wanted::Wanted;
-use crate::asked::Asked;
-use crate::{Cluster, Orders};
+use crate::deferred::DeferredCommand;
+use crate::{Cluster, ManagerEffects};
 use messages::loads::{LoadQueries, LoadReports};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(super) const REFRESH: Duration = Duration::from_secs(60);
 const HELD_MAX: usize = 1000;
 
 /// A pool, as far as it is known.
-pub(super) enum Known {
+pub(super) enum PoolState {
     /// It is being read, since then.
     Reading(Utime),
     /// It could not be read then.
@@ -41,9 +41,9 @@ pub(super) enum Purpose {
     /// The namespaces of a pool are wanted again.
     Namespaces(PoolId),
     /// The same for this command.
-    Ask(PoolId, Asked),
+    Command(PoolId, DeferredCommand),
     /// An image was looked at, to add a task.
-    Add(Wanted),
+    Add(TaskRequest),
     /// A new task is kept.
     New(String),
     /// The work of a task.
@@ -57,7 +57,7 @@ pub(super) enum Purpose {
     /// The purge of a namespace's trash, or an image's mirror snapshot.
     Turn(Level),
     /// The names of a place's images are wanted.
-    Names(Place),
+    Names(PoolNamespace),
 }
 
 /// See the module's documentation.
@@ -65,9 +65,9 @@ pub(super) enum Purpose {
 pub struct Support {
     next_job: u64,
     pub(super) jobs: BTreeMap<JobId, Purpose>,
-    pub(super) pools: BTreeMap<PoolId, Known>,
+    pub(super) pools: BTreeMap<PoolId, PoolState>,
     /// Commands that wait for pools to be read.
-    pub(super) held: Vec<Asked>,
+    pub(super) held: Vec<DeferredCommand>,
     pub(super) tasks: Tasks,
     pub(super) purges: Timetable,
     pub(super) mirror_snapshots: Timetable,
@@ -92,49 +92,49 @@ impl Support {
         self.loads.take(reports);
     }
 
-    pub(super) fn begin(&mut self, job: Job, purpose: Purpose, out: &mut Orders) -> JobId {
+    pub(super) fn begin(&mut self, job: Job, purpose: Purpose, out: &mut ManagerEffects) -> JobId {
         self.next_job += 1;
         let id = JobId(self.next_job);
         self.jobs.insert(id, purpose);
-        out.jobs.push(Order::Begin(id, job));
+        out.jobs.push(WorkerRequest::Begin(id, job));
         id
     }
 
     /// Reads pools that are not known yet, and forgets those that are gone.
-    pub(super) fn read_pools(&mut self, c: &Cluster<'_>, out: &mut Orders) {
+    pub(super) fn read_pools(&mut self, c: &Cluster<'_>, out: &mut ManagerEffects) {
         self.pools.retain(|pool, _| is_for_images(c, *pool));
         self.mirrored.retain(|level, _| level.pool.is_some_and(|pool| self.pools.contains_key(&pool)));
-        let wanted = |pool: &PoolId| match self.pools.get(pool) {
+        let needs_reading = |pool: &PoolId| match self.pools.get(pool) {
             None => is_for_images(c, *pool),
-            Some(Known::Failed(at)) => c.now.since(*at) >= READ_AGAIN,
+            Some(PoolState::Failed(at)) => c.now.since(*at) >= READ_AGAIN,
             _ => false,
         };
-        let new: Vec<PoolId> = c.osdmap.pools.keys().copied().filter(wanted).collect();
+        let new: Vec<PoolId> = c.osdmap.pools.keys().copied().filter(needs_reading).collect();
         for pool in new {
-            self.pools.insert(pool, Known::Reading(c.now));
+            self.pools.insert(pool, PoolState::Reading(c.now));
             self.begin(Job::ReadPool(pool), Purpose::Pool(pool), out);
         }
     }
 
     /// True while one more command may wait.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.held.len() < HELD_MAX
     }
     /// True while commands had better wait.
     pub(super) fn is_reading(&self, now: Utime) -> bool {
-        self.pools.values().any(|k| matches!(k, Known::Reading(since) if now.since(*since) < READ_MAX))
+        self.pools.values().any(|k| matches!(k, PoolState::Reading(since) if now.since(*since) < READ_MAX))
     }
     /// True for a pool whose tasks and schedules are known. One that is not for images has none.
     pub(super) fn knows(&self, c: &Cluster<'_>, pool: PoolId) -> bool {
-        matches!(self.pools.get(&pool), Some(Known::Read(..))) || !is_for_images(c, pool)
+        matches!(self.pools.get(&pool), Some(PoolState::Read(..))) || !is_for_images(c, pool)
     }
     pub(super) fn has_namespace(&self, pool: PoolId, name: &str) -> bool {
-        matches!(self.pools.get(&pool), Some(Known::Read(all, _)) if all.contains(name))
+        matches!(self.pools.get(&pool), Some(PoolState::Read(all, _)) if all.contains(name))
     }
 
     /// Takes in what a pool keeps.
-    pub(super) fn take(&mut self, c: &Cluster<'_>, pool: PoolId, kept: Kept) {
-        self.pools.insert(pool, Known::Read(kept.namespaces.into_iter().collect(), c.now));
+    pub(super) fn take(&mut self, c: &Cluster<'_>, pool: PoolId, kept: PoolContents) {
+        self.pools.insert(pool, PoolState::Read(kept.namespaces.into_iter().collect(), c.now));
         self.tasks.load(pool, kept.tasks);
         for (table, kept) in
             [(&mut self.purges, kept.schedules), (&mut self.mirror_snapshots, kept.mirror_schedules)]
@@ -152,13 +152,13 @@ impl Support {
     fn take_mirrored(&mut self, pool: PoolId, images: Vec<Mirrored>) {
         self.mirrored.retain(|level, _| level.pool != Some(pool));
         for image in images {
-            let at = Place { pool, namespace: image.namespace.clone() };
+            let at = PoolNamespace { pool, namespace: image.namespace.clone() };
             self.mirrored.insert(Level::of(at, Some(image.id.clone())), image);
         }
     }
 
     pub(super) fn take_namespaces(&mut self, c: &Cluster<'_>, pool: PoolId, result: Result<Done, Errno>) {
-        if let Some(Known::Read(namespaces, at)) = self.pools.get_mut(&pool) {
+        if let Some(PoolState::Read(namespaces, at)) = self.pools.get_mut(&pool) {
             *at = c.now;
             if let Ok(Done::Pool(kept)) = result {
                 *namespaces = kept.namespaces.into_iter().collect();

@@ -6,7 +6,7 @@
 //! cluster.)
 
 use super::action::Action;
-use super::job::{JobId, Place};
+use super::job::{JobId, PoolNamespace};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -52,10 +52,10 @@ impl Refs {
         v
     }
     /// True for the refs of an image that may have gone meanwhile, with its id.
-    fn is(&self, asked: &Refs) -> bool {
-        match &asked.id {
-            Some(_) => self == asked,
-            None => Refs { id: None, ..self.clone() } == *asked,
+    fn is(&self, requested: &Refs) -> bool {
+        match &requested.id {
+            Some(_) => self == requested,
+            None => Refs { id: None, ..self.clone() } == *requested,
         }
     }
 }
@@ -80,7 +80,7 @@ pub(super) struct Task {
     pub message: String,
     pub refs: Refs,
     /// Where its key is.
-    pub at: Place,
+    pub at: PoolNamespace,
     pub state: State,
     /// Somebody canceled it while it ran.
     pub canceled: bool,
@@ -92,7 +92,7 @@ pub(super) struct Task {
 
 impl Task {
     /// A task as it is kept.
-    fn read(at: Place, text: &str) -> Option<Task> {
+    fn read(at: PoolNamespace, text: &str) -> Option<Task> {
         let v: Value = serde_json::from_str(text).ok()?;
         Some(Task {
             id: v["id"].as_str()?.to_owned(),
@@ -163,7 +163,7 @@ impl Tasks {
             return;
         }
         for (namespace, text) in kept {
-            let Some(task) = Task::read(Place { pool, namespace }, &text) else { continue };
+            let Some(task) = Task::read(PoolNamespace { pool, namespace }, &text) else { continue };
             self.sequence = self.sequence.max(task.sequence);
             self.all.entry(task.id.clone()).or_insert(task);
         }
@@ -177,7 +177,7 @@ impl Tasks {
     }
 
     /// A new task for which `token` waits.
-    pub fn add(&mut self, at: Place, refs: Refs, message: String, id: String, token: u64) -> &Task {
+    pub fn add(&mut self, at: PoolNamespace, refs: Refs, message: String, id: String, token: u64) -> &Task {
         self.sequence += 1;
         let task = Task {
             id: id.clone(),
@@ -235,8 +235,8 @@ mod tests {
 
     const ONE: PoolId = PoolId(1);
 
-    fn at(pool: PoolId) -> Place {
-        Place { pool, namespace: String::new() }
+    fn at(pool: PoolId) -> PoolNamespace {
+        PoolNamespace { pool, namespace: String::new() }
     }
     fn refs(image: &str, id: Option<&str>) -> Refs {
         Refs {

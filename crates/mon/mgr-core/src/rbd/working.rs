@@ -1,12 +1,12 @@
 //! Tasks at work: each begins when it is due, and ends, fails for good, or is tried again.
 
 use super::action::Action;
-use super::job::{Done, Job, Order, TASKS};
+use super::job::{Done, Job, TASKS, WorkerRequest};
 use super::state::{Purpose, READ_AGAIN};
 use super::tasks::{State, Task};
 use super::texts::{line, rados, rbd};
 use crate::commands::progress;
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, ManagerEffects};
 use command::Output;
 use command::print::python;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ fn refs(task: &Task) -> Value {
 }
 
 /// Begins the tasks that are due.
-pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
+pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects) {
     for id in mgr.rbd.tasks.due(c.now) {
         let Some(task) = mgr.rbd.tasks.get(&id) else { continue };
         if c.osdmap.pool(task.at.pool).is_none() {
@@ -48,7 +48,7 @@ pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders) {
 }
 
 /// A new task is in its pool, or could not be put there.
-pub(super) fn kept(mgr: &mut Manager, out: &mut Orders, id: &str, result: Result<Done, Errno>) {
+pub(super) fn kept(mgr: &mut Manager, out: &mut ManagerEffects, id: &str, result: Result<Done, Errno>) {
     let Some(task) = mgr.rbd.tasks.get(id) else { return };
     let State::New(waiting) = std::mem::replace(&mut task.state, State::Waits(Utime::ZERO)) else { return };
     let answer = match result {
@@ -65,7 +65,7 @@ pub(super) fn advanced(mgr: &mut Manager, c: &Cluster<'_>, id: &str, part: f64) 
     let Some(task) = mgr.rbd.tasks.get(id).filter(|t| !t.canceled) else { return };
     if let State::Runs(_, done) = &mut task.state {
         *done = part;
-        progress::told(&mut mgr.progress, c, id, &task.message, refs(task), part);
+        progress::update_event(&mut mgr.progress, c, id, &task.message, refs(task), part);
     }
 }
 
@@ -97,7 +97,7 @@ fn for_now(task: &Task, e: Errno) -> String {
 pub(super) fn ended(
     mgr: &mut Manager,
     c: &Cluster<'_>,
-    out: &mut Orders,
+    out: &mut ManagerEffects,
     id: &str,
     result: Result<Done, Errno>,
 ) {
@@ -144,10 +144,10 @@ fn end(mgr: &mut Manager, c: &Cluster<'_>, id: &str, why: Option<String>) {
 }
 
 /// Cancels a task: it ends soon if it runs, and is kept no more.
-pub(super) fn cancel(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, token: u64, id: &str) {
+pub(super) fn cancel(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, token: u64, id: &str) {
     let Some(task) = mgr.rbd.tasks.get(id) else { return };
     if let State::Runs(job, _) = task.state {
-        out.jobs.push(Order::End(job));
+        out.jobs.push(WorkerRequest::End(job));
     }
     // (It is too late for one whose work is done.)
     if !task.canceled && !matches!(task.state, State::Ends(_)) {
@@ -162,7 +162,7 @@ pub(super) fn cancel(mgr: &mut Manager, c: &Cluster<'_>, out: &mut Orders, token
 /// The key of a canceled task is gone. One whose key stayed is a task as before.
 pub(super) fn canceled(
     mgr: &mut Manager,
-    out: &mut Orders,
+    out: &mut ManagerEffects,
     token: u64,
     id: &str,
     result: Result<Done, Errno>,

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use types::fsmap::{FSCID_NONE, Filesystem, FsMap};
 use types::mdsmap::{MdsInfo, state};
 
-fn word(i: &MdsInfo) -> String {
+fn state_text(i: &MdsInfo) -> String {
     format!("{}{}", state::name(i.state), if i.is_laggy() { "(laggy or crashed)" } else { "" })
 }
 
@@ -48,7 +48,7 @@ pub fn summary(m: &FsMap) -> String {
         let Some(i) = m.info(*gid) else { continue };
         *by_state.entry(i.state).or_insert(0) += 1;
         if *fscid != FSCID_NONE && n <= FS_NAMED_MAX && i.state != state::STANDBY_REPLAY {
-            by_rank.insert((*fscid, i.rank), (i.state, format!("{}={}", i.name, word(i))));
+            by_rank.insert((*fscid, i.rank), (i.state, format!("{}={}", i.name, state_text(i))));
         }
     }
     if (1..=RANKS_NAMED_MAX).contains(&by_rank.len()) {
@@ -96,7 +96,7 @@ pub fn summary_json(m: &FsMap) -> Value {
         .filter(|(_, fscid)| **fscid != FSCID_NONE)
         .filter_map(|(gid, fscid)| Some((gid, fscid, m.info(*gid)?)))
         .map(|(gid, fscid, i)| {
-            json!({"filesystem_id": fscid, "rank": i.rank, "name": i.name, "status": word(i), "gid": gid})
+            json!({"filesystem_id": fscid, "rank": i.rank, "name": i.name, "status": state_text(i), "gid": gid})
         })
         .collect();
     v.insert("by_rank".into(), by_rank.into());

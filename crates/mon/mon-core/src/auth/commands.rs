@@ -8,7 +8,7 @@ use crate::state::View;
 use cephx::crypto::{CryptoKey, KeyType};
 use cephx::keyserver::EntityAuth;
 use cephx::proto::AuthName;
-use command::{Answer, Ask, Format, as_json, done, fail, need, render, text_outs};
+use command::{Answer, CommandRequest, Format, as_json, done, fail, need, render, text_outs};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::Errno;
@@ -36,12 +36,12 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 
 type Fail = (Errno, String);
 
-pub(crate) fn entity(a: &Ask) -> Result<String, Fail> {
+pub(crate) fn entity(a: &CommandRequest) -> Result<String, Fail> {
     let text = need(a, "entity")?;
     AuthName::parse(&text).map(|n| key_name(&n)).ok_or((Errno::EINVAL, "bad entity name".into()))
 }
 
-fn caps_arg(a: &Ask) -> Result<BTreeMap<String, String>, Fail> {
+fn caps_arg(a: &CommandRequest) -> Result<BTreeMap<String, String>, Fail> {
     let list = a.list("caps");
     if !list.len().is_multiple_of(2) {
         return Err((Errno::EINVAL, "bad capabilities request; odd number of arguments".into()));
@@ -71,7 +71,7 @@ fn listed(v: &View) -> Vec<(String, EntityAuth)> {
     v.auth.sorted().into_iter().filter(|(name, _)| name != MONITORS).collect()
 }
 
-fn ls(v: &View, a: &Ask) -> Answer {
+fn ls(v: &View, a: &CommandRequest) -> Answer {
     let all = listed(v);
     if a.format() != Format::Plain {
         let list: Vec<Value> = all.iter().map(|(n, e)| entity_json(n, e)).collect();
@@ -90,7 +90,7 @@ fn ls(v: &View, a: &Ask) -> Answer {
     text_outs(out, "installed auth entries:\n")
 }
 
-fn get(v: &View, a: &Ask) -> Answer {
+fn get(v: &View, a: &CommandRequest) -> Answer {
     let text = need(a, "entity")?;
     let name = entity(a).map_err(|(e, _)| (e, format!("invalid entity_auth {text}")))?;
     let Some(e) = v.auth.entities.get(&name).cloned() else {
@@ -101,7 +101,7 @@ fn get(v: &View, a: &Ask) -> Answer {
     Ok(o)
 }
 
-fn export(v: &View, a: &Ask) -> Answer {
+fn export(v: &View, a: &CommandRequest) -> Answer {
     if a.has("entity") {
         let name = entity(a)?;
         let Some(e) = v.auth.entities.get(&name).filter(|_| name != MONITORS).cloned() else {
@@ -119,7 +119,7 @@ fn export(v: &View, a: &Ask) -> Answer {
     Ok(o)
 }
 
-fn get_key(v: &View, a: &Ask) -> Answer {
+fn get_key(v: &View, a: &CommandRequest) -> Answer {
     let name = entity(a)?;
     let Some(e) = v.auth.entities.get(&name) else {
         return fail(Errno::ENOENT, format!("don't have {name}"));
@@ -129,7 +129,11 @@ fn get_key(v: &View, a: &Ask) -> Answer {
 }
 
 /// The existing principal when its caps are those asked for (or none are asked for), or a new one.
-fn existing_or_new(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Result<(String, EntityAuth), Fail> {
+fn existing_or_new(
+    v: &View,
+    auth: &mut auth::Pending<'_>,
+    a: &CommandRequest,
+) -> Result<(String, EntityAuth), Fail> {
     let name = entity(a)?;
     let caps = caps_arg(a)?;
     let e = add_or_match(v, auth, &name, &caps)?;
@@ -139,7 +143,7 @@ fn existing_or_new(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Result<(Str
 /// The same for a name and caps that were checked.
 pub(crate) fn add_or_match(
     v: &View,
-    auth: &mut auth::Draft<'_>,
+    auth: &mut auth::Pending<'_>,
     name: &str,
     caps: &BTreeMap<String, String>,
 ) -> Result<EntityAuth, Fail> {
@@ -155,18 +159,18 @@ pub(crate) fn add_or_match(
     Ok(e)
 }
 
-fn get_or_create(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn get_or_create(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, e) = existing_or_new(v, auth, a)?;
     render(a, &json!([entity_json(&name, &e)]), || keyring_text(&name, &e, false))
 }
 
-fn get_or_create_key(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn get_or_create_key(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let (_, e) = existing_or_new(v, auth, a)?;
     let key = e.key.to_base64();
     render(a, &json!({ "key": key }), || format!("{key}\n"))
 }
 
-fn add(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn add(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = entity(a)?;
     let mut caps = caps_arg(a)?;
     let mut key = None;
@@ -203,7 +207,7 @@ fn add(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
     done(format!("added key for {name}"))
 }
 
-fn caps(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn caps(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = entity(a)?;
     let caps = caps_arg(a)?;
     let Some(e) = auth.entities.get(&name).cloned() else {
@@ -213,7 +217,7 @@ fn caps(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
     done(format!("updated caps for {name}"))
 }
 
-fn rm(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn rm(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = entity(a)?;
     if name == MONITORS || auth.entities.get(&name).is_none() {
         return done(format!("entity {name} does not exist"));
@@ -223,7 +227,7 @@ fn rm(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
 }
 
 /// A principal whose key may be replaced.
-fn rotatable(auth: &auth::Draft<'_>, a: &Ask) -> Result<(String, EntityAuth), Fail> {
+fn rotatable(auth: &auth::Pending<'_>, a: &CommandRequest) -> Result<(String, EntityAuth), Fail> {
     let name = entity(a)?;
     if name == MONITORS {
         let why = "the monitors know each other by the key in their keyring files; it is not rotated here";
@@ -235,7 +239,7 @@ fn rotatable(auth: &auth::Draft<'_>, a: &Ask) -> Result<(String, EntityAuth), Fa
 
 /// A new key in place of the old one, of the same type, with the same caps (a command of Ceph 19.2.3).
 /// Sessions and tickets that the old key got live on until they end; a login with it is refused from now on.
-fn rotate(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn rotate(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, e) = rotatable(auth, a)?;
     let key = CryptoKey::generate(e.key.kind(), &*v.env);
     let e = EntityAuth { key, pending_key: CryptoKey::default(), ..e };
@@ -245,7 +249,7 @@ fn rotate(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
 
 /// A second key that is good beside the first until it is used, and replaces it then (this and the next two
 /// are commands of Ceph 17).
-fn get_or_create_pending(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn get_or_create_pending(v: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, mut e) = rotatable(auth, a)?;
     if e.pending_key.is_empty() {
         e.pending_key = CryptoKey::generate(e.key.kind(), &*v.env);
@@ -254,7 +258,7 @@ fn get_or_create_pending(v: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answe
     render(a, &json!([entity_json(&name, &e)]), || keyring_text(&name, &e, true))
 }
 
-fn clear_pending(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn clear_pending(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, mut e) = rotatable(auth, a)?;
     if e.pending_key.is_empty() {
         return done("no pending key");
@@ -264,7 +268,7 @@ fn clear_pending(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn commit_pending(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn commit_pending(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, mut e) = rotatable(auth, a)?;
     if e.pending_key.is_empty() {
         return done("no pending key");
@@ -274,7 +278,7 @@ fn commit_pending(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn import(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
+fn import(_: &View, auth: &mut auth::Pending<'_>, a: &CommandRequest) -> Answer {
     if a.input.is_empty() {
         return fail(Errno::EINVAL, "auth import: no data supplied");
     }

@@ -17,33 +17,33 @@ pub struct Ids {
     /// The monitor's name, for which ranges are committed.
     name: String,
     /// The life of this process, a random number. An earlier life may have used what it was given.
-    life: u64,
+    incarnation: u64,
     /// Ids above `next` up to `end` are free.
     next: u64,
     end: u64,
 }
 
 impl Ids {
-    /// No ids yet, for the monitor `name` in its life `life`.
-    pub fn new(name: &str, life: u64) -> Ids {
-        Ids { name: name.to_owned(), life, next: 0, end: 0 }
+    /// No ids yet, for the monitor `name` in its life `incarnation`.
+    pub fn new(name: &str, incarnation: u64) -> Ids {
+        Ids { name: name.to_owned(), incarnation, next: 0, end: 0 }
     }
     /// Takes over a range that a committed batch reserves for this life.
     pub fn commit(&mut self, batch: &Batch) {
         if let Some(Some(v)) = batch.changes.get(&format!("{GID_RANGE}{}", self.name))
-            && let Ok(((start, end), life)) = Decoder::new(v).get::<((u64, u64), u64)>()
-            && life == self.life
+            && let Ok(((start, end), incarnation)) = Decoder::new(v).get::<((u64, u64), u64)>()
+            && incarnation == self.incarnation
         {
             (self.next, self.end) = (start, end);
         }
     }
     /// This process's life.
-    pub fn life(&self) -> u64 {
-        self.life
+    pub fn incarnation(&self) -> u64 {
+        self.incarnation
     }
     /// When few ids are left: the life that wants more.
-    pub fn wanted(&self) -> Option<u64> {
-        (self.end - self.next < LOW).then_some(self.life)
+    pub fn refill_request(&self) -> Option<u64> {
+        (self.end - self.next < LOW).then_some(self.incarnation)
     }
     /// A new id, if one is reserved.
     pub fn give(&mut self) -> Option<u64> {

@@ -7,4 +7,4 @@ mod state;
 
 pub use ids::Ids;
 pub use keys::{caps_of, key_name, keyring_text, make_entity, parse_keyring};
-pub use state::{Draft, State, Work};
+pub use state::{Pending, State, Work};

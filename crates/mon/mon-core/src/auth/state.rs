@@ -6,7 +6,7 @@ use cephx::env::Env;
 use cephx::keyserver::{AuthConfig, EntityAuth, KeyServerData, RotatingSecrets};
 use cephx::proto::AuthName;
 use denc::Decoder;
-use replica::{Batch, Staged, Stored, Table, encoded};
+use replica::{Batch, PendingChanges, Stored, Table, encoded};
 use std::collections::BTreeMap;
 
 const ENTITY: &str = "auth/entity/";
@@ -68,12 +68,12 @@ impl State {
         entities || rotating
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        Draft {
+    pub fn pending_auth<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        Pending {
             gid_max: self.gid_max,
-            entities: replica::Draft::new(&self.entities, &mut work.entities),
-            rotating: replica::Draft::new(&self.rotating, &mut work.rotating),
-            wanted: &mut work.wanted,
+            entities: replica::PendingTable::new(&self.entities, &mut work.entities),
+            rotating: replica::PendingTable::new(&self.rotating, &mut work.rotating),
+            id_requests: &mut work.id_requests,
             skipped_ids: &mut work.skipped_ids,
         }
     }
@@ -100,10 +100,10 @@ impl State {
 /// The leader's: changes that no commit holds yet.
 #[derive(Default)]
 pub struct Work {
-    entities: Staged<EntityAuth>,
-    rotating: Staged<RotatingSecrets>,
+    entities: PendingChanges<EntityAuth>,
+    rotating: PendingChanges<RotatingSecrets>,
     /// Monitors that ids are to be reserved for, with their lives.
-    wanted: BTreeMap<String, u64>,
+    id_requests: BTreeMap<String, u64>,
     /// Ids to leave out before the next range.
     skipped_ids: u64,
 }
@@ -111,25 +111,25 @@ pub struct Work {
 impl Work {
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
-        !self.entities.is_empty() || !self.rotating.is_empty() || !self.wanted.is_empty()
+        !self.entities.is_empty() || !self.rotating.is_empty() || !self.id_requests.is_empty()
     }
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     /// See [`State::entities`].
-    pub entities: replica::Draft<'a, EntityAuth>,
+    pub entities: replica::PendingTable<'a, EntityAuth>,
     /// See [`State::rotating`].
-    pub rotating: replica::Draft<'a, RotatingSecrets>,
+    pub rotating: replica::PendingTable<'a, RotatingSecrets>,
     gid_max: u64,
-    wanted: &'a mut BTreeMap<String, u64>,
+    id_requests: &'a mut BTreeMap<String, u64>,
     skipped_ids: &'a mut u64,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Reserves ids for a monitor in one of its lives.
-    pub fn reserve_global_ids(&mut self, name: &str, life: u64) {
-        self.wanted.insert(name.to_owned(), life);
+    pub fn reserve_global_ids(&mut self, name: &str, incarnation: u64) {
+        self.id_requests.insert(name.to_owned(), incarnation);
     }
     /// Leaves out the ids that lost monitors may have reserved without our knowledge. With a reused id, an
     /// OSD would take a new client's write for a repeat.
@@ -159,12 +159,12 @@ impl Draft<'_> {
         }
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
-        self.entities.stage(batch);
-        self.rotating.stage(batch);
+    pub fn encode_auth(&mut self, batch: &mut Batch) {
+        self.entities.encode_pending(batch);
+        self.rotating.encode_pending(batch);
         let mut max = self.gid_max + std::mem::take(self.skipped_ids);
-        for (name, life) in std::mem::take(self.wanted) {
-            batch.put(format!("{GID_RANGE}{name}"), encoded(&((max, max + GID_BATCH), life)));
+        for (name, incarnation) in std::mem::take(self.id_requests) {
+            batch.put(format!("{GID_RANGE}{name}"), encoded(&((max, max + GID_BATCH), incarnation)));
             max += GID_BATCH;
         }
         if max != self.gid_max {

@@ -1,13 +1,13 @@
 //! `config *` and `config-key *`.
 
 use crate::config;
-use crate::config::{Place, Who};
+use crate::config::{ConfigLocation, Who};
 use crate::options;
 use crate::run::Run::{self, Config, Keys, Read};
 use crate::state::{self, View};
 use bytes::Bytes;
 use command::print::{Align, TextTable};
-use command::{Answer, Ask, Format, Output, as_json, done, fail, need, render, text};
+use command::{Answer, CommandRequest, Format, Output, as_json, done, fail, need, render, text};
 use mgr_core::secrets::shown;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -40,12 +40,12 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 /// Longest value of `config-key set` (`mon_config_key_max_entry_size`).
 const KEY_VALUE_MAX: usize = 65_536;
 
-fn who(a: &Ask) -> Result<Who, (Errno, String)> {
+fn who(a: &CommandRequest) -> Result<Who, (Errno, String)> {
     let w = need(a, "who")?;
     Who::parse(&w).ok_or((Errno::EINVAL, format!("unrecognized config target '{w}'")))
 }
 
-fn set(v: &View, config: &mut config::Draft<'_>, a: &Ask) -> Answer {
+fn set(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = options::normalize(&need(a, "name")?);
     let value = a.text("value");
     let Some(opt) = options::find(&name) else {
@@ -69,14 +69,20 @@ fn set(v: &View, config: &mut config::Draft<'_>, a: &Ask) -> Answer {
     Ok(stored)
 }
 
-fn set_raw(v: &View, config: &mut config::Draft<'_>, a: &Ask, name: &str, value: String) -> Answer {
+fn set_raw(
+    v: &View,
+    config: &mut config::Pending<'_>,
+    a: &CommandRequest,
+    name: &str,
+    value: String,
+) -> Answer {
     let w = who(a)?;
     let now = v.now;
     config.change(now, "", vec![(w.key(name), Some(value))]);
     done("")
 }
 
-fn rm(v: &View, config: &mut config::Draft<'_>, a: &Ask) -> Answer {
+fn rm(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = options::normalize(&need(a, "name")?);
     let w = who(a)?;
     let now = v.now;
@@ -106,7 +112,7 @@ fn table() -> TextTable {
     ["WHO", "MASK", "LEVEL", "OPTION", "VALUE", "RO"].iter().fold(TextTable::new(), |t, h| t.column(h, l, l))
 }
 
-fn dump(v: &View, a: &Ask) -> Answer {
+fn dump(v: &View, a: &CommandRequest) -> Answer {
     let mut keys: Vec<(String, String)> =
         v.config.values.iter().map(|(k, v)| (k.clone(), v.clone())).collect();
     keys.sort_by_key(|(k, _)| sort_key(k));
@@ -141,11 +147,11 @@ fn dump(v: &View, a: &Ask) -> Answer {
     render(a, &Value::Array(list), || t.to_string())
 }
 
-fn get(v: &View, a: &Ask) -> Answer {
+fn get(v: &View, a: &CommandRequest) -> Answer {
     let w = need(a, "who")?;
     let parsed = Who::parse(&w).ok_or((Errno::EINVAL, format!("unrecognized entity '{w}'")))?;
     let entity = parsed.section;
-    let all = v.config.effective(&entity, &Place::of(&v.osd.map.crush, &entity, ""));
+    let all = v.config.effective(&entity, &ConfigLocation::of(&v.osd.map.crush, &entity, ""));
     if let Some(key) = a.str("key") {
         let key = options::normalize(&key);
         if key == "fsid" {
@@ -183,12 +189,12 @@ fn get(v: &View, a: &Ask) -> Answer {
     render(a, &Value::Object(out), || t.to_string())
 }
 
-fn ls(_: &View, a: &Ask) -> Answer {
+fn ls(_: &View, a: &CommandRequest) -> Answer {
     let names: Vec<&str> = options::all().filter(|o| o.kind != "debug").map(|o| o.name).collect();
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn log(v: &View, a: &Ask) -> Answer {
+fn log(v: &View, a: &CommandRequest) -> Answer {
     let num = a.int("num").unwrap_or(10).clamp(0, 1000) as usize;
     let mut list = Vec::new();
     let mut plain = String::new();
@@ -223,7 +229,7 @@ fn log(v: &View, a: &Ask) -> Answer {
 }
 
 /// Takes back, newest first, every change after a version.
-fn reset(v: &View, config: &mut config::Draft<'_>, a: &Ask) -> Answer {
+fn reset(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answer {
     let to = command::need_int(a, "num")?;
     let newest = config.version();
     let oldest = v.config.history.iter().next().and_then(|(k, _)| k.parse().ok()).unwrap_or(1u64);
@@ -259,7 +265,7 @@ fn mon_host(v: &View) -> String {
     list.join(" ")
 }
 
-fn minimal(v: &View, _: &Ask) -> Answer {
+fn minimal(v: &View, _: &CommandRequest) -> Answer {
     let id = v.fsid();
     text(format!("# minimal ceph.conf for {id}\n[global]\n\tfsid = {id}\n\tmon_host = {}\n", mon_host(v)))
 }
@@ -267,7 +273,7 @@ fn minimal(v: &View, _: &Ask) -> Answer {
 /// Takes over what a configuration file sets and this can hold, and answers the rest as a file: options that
 /// are unknown, with a value that is none, that a client needs before it reaches the monitors, that only
 /// count when a cluster is made, or that are set otherwise already.
-fn assimilate(v: &View, config: &mut config::Draft<'_>, a: &Ask) -> Answer {
+fn assimilate(v: &View, config: &mut config::Pending<'_>, a: &CommandRequest) -> Answer {
     let text = std::str::from_utf8(&a.input).map_err(|e| {
         let line = 1 + a.input[..e.valid_up_to()].iter().filter(|b| **b == b'\n').count();
         (Errno::EINVAL, format!("parse error: invalid UTF-8 found at line {line}"))
@@ -309,7 +315,7 @@ fn assimilated(name: &str, value: &str) -> Option<String> {
     options::check(&opt, value).ok()
 }
 
-fn key_get(v: &View, a: &Ask) -> Answer {
+fn key_get(v: &View, a: &CommandRequest) -> Answer {
     let key = need(a, "key")?;
     match v.config_key.get(&key) {
         Some(v) => Ok(Output { outs: String::new(), data: v.to_vec(), ret: 0 }),
@@ -317,7 +323,7 @@ fn key_get(v: &View, a: &Ask) -> Answer {
     }
 }
 
-fn key_set(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
+fn key_set(_: &View, keys: &mut state::Keys<'_>, a: &CommandRequest) -> Answer {
     let key = need(a, "key")?;
     let value = match a.str("val") {
         Some(v) => Bytes::from(v),
@@ -338,7 +344,7 @@ fn key_set(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
 
 /// loligo's own. If `key` has the value `old`, or none without that, it makes all changes of the input: a
 /// JSON object of keys, each with its new value or null.
-fn key_swap(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
+fn key_swap(_: &View, keys: &mut state::Keys<'_>, a: &CommandRequest) -> Answer {
     const INPUT_MAX: usize = 4 << 20;
     let key = need(a, "key")?;
     if a.input.len() > INPUT_MAX {
@@ -358,13 +364,13 @@ fn key_swap(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn key_rm(_: &View, keys: &mut state::Keys<'_>, a: &Ask) -> Answer {
+fn key_rm(_: &View, keys: &mut state::Keys<'_>, a: &CommandRequest) -> Answer {
     let key = need(a, "key")?;
     keys.remove(&key);
     done("key deleted")
 }
 
-fn key_exists(v: &View, a: &Ask) -> Answer {
+fn key_exists(v: &View, a: &CommandRequest) -> Answer {
     let key = need(a, "key")?;
     if v.config_key.get(&key).is_some() {
         return command::text_outs("", format!("key '{key}' exists"));
@@ -372,12 +378,12 @@ fn key_exists(v: &View, a: &Ask) -> Answer {
     fail(Errno::ENOENT, format!("key '{key}' doesn't exist"))
 }
 
-fn key_ls(v: &View, a: &Ask) -> Answer {
+fn key_ls(v: &View, a: &CommandRequest) -> Answer {
     let keys: Vec<&String> = v.config_key.iter().map(|(k, _)| k).collect();
     as_json(a, &json!(keys))
 }
 
-fn key_dump(v: &View, a: &Ask) -> Answer {
+fn key_dump(v: &View, a: &CommandRequest) -> Answer {
     let under = a.text("key");
     let mut m = Map::new();
     for (k, v) in v.config_key.iter().filter(|(k, _)| k.starts_with(&under)) {

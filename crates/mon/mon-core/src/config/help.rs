@@ -2,7 +2,7 @@
 
 use crate::options::{self, Opt};
 use crate::state::View;
-use command::{Answer, Ask, fail, need, render};
+use command::{Answer, CommandRequest, fail, need, render};
 use serde_json::{Map, Value, json};
 use types::Errno;
 
@@ -75,7 +75,7 @@ fn as_text(o: &Opt) -> String {
 }
 
 /// The handler.
-pub(crate) fn help(_: &View, a: &Ask) -> Answer {
+pub(crate) fn help(_: &View, a: &CommandRequest) -> Answer {
     let key = need(a, "key")?;
     let Some(o) = options::find(&key) else { return fail(Errno::ENOENT, "") };
     render(a, &as_json(&o), || as_text(&o))

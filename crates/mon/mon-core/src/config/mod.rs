@@ -2,10 +2,10 @@
 
 pub(crate) mod commands;
 mod help;
-mod place;
+mod location;
 mod state;
 mod who;
 
-pub use place::Place;
-pub use state::{Draft, State, Work};
+pub use location::ConfigLocation;
+pub use state::{Pending, State, Work};
 pub use who::Who;

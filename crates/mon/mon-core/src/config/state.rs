@@ -4,10 +4,10 @@
 //! level a mask is more specific than none: that of the nearest bucket of the CRUSH tree first (`host:`
 //! before `rack:`), then that of the device class.
 
-use super::place::Place;
+use super::location::ConfigLocation;
 use super::who::Who;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
-use replica::{Batch, Staged, Stored, Table, num_key};
+use replica::{Batch, PendingChanges, Stored, Table, num_key};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use types::Utime;
@@ -65,7 +65,7 @@ impl State {
     pub fn load(stored: &mut Stored) -> State {
         let (values, history) = (Table::take("config/", stored), Table::take("config-history/", stored));
         let mut state = State { values, history, of_manager: BTreeMap::new() };
-        state.of_manager = state.values_for("mgr", &Place::default());
+        state.of_manager = state.values_for("mgr", &ConfigLocation::default());
         state
     }
     /// Takes over a committed batch; true when values changed.
@@ -73,19 +73,19 @@ impl State {
         self.history.commit(batch);
         let changed = self.values.commit(batch);
         if changed {
-            self.of_manager = self.values_for("mgr", &Place::default());
+            self.of_manager = self.values_for("mgr", &ConfigLocation::default());
         }
         changed
     }
     /// The values for `entity` at this place, by option.
-    pub fn values_for(&self, entity: &str, place: &Place) -> BTreeMap<String, String> {
-        self.effective(entity, place).into_iter().map(|(k, (_, v))| (k, v)).collect()
+    pub fn values_for(&self, entity: &str, location: &ConfigLocation) -> BTreeMap<String, String> {
+        self.effective(entity, location).into_iter().map(|(k, (_, v))| (k, v)).collect()
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        Draft {
-            values: replica::Draft::new(&self.values, &mut work.values),
-            history: replica::Draft::new(&self.history, &mut work.history),
+    pub fn pending_config<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        Pending {
+            values: replica::PendingTable::new(&self.values, &mut work.values),
+            history: replica::PendingTable::new(&self.history, &mut work.history),
         }
     }
     /// True when some value is for a place only.
@@ -93,12 +93,12 @@ impl State {
         self.values.iter().any(|(k, _)| !Who::split(k).0.mask.is_empty())
     }
     /// What `entity` at this place is configured to: option to (section and mask that it comes from, value).
-    pub fn effective(&self, entity: &str, place: &Place) -> BTreeMap<String, (Who, String)> {
+    pub fn effective(&self, entity: &str, location: &ConfigLocation) -> BTreeMap<String, (Who, String)> {
         type Rank = (usize, Reverse<usize>);
         let mut found: BTreeMap<String, (Rank, Who, String)> = BTreeMap::new();
         for (key, value) in self.values.iter() {
             let (who, option) = Who::split(key);
-            let Some(fit) = place.fit(&who.mask).filter(|_| who.is_for(entity)) else { continue };
+            let Some(fit) = location.fit(&who.mask).filter(|_| who.is_for(entity)) else { continue };
             let depth = if who.section == "global" { 0 } else { 1 + who.section.matches('.').count() };
             let rank = (depth, fit);
             if found.get(&option).is_none_or(|f| f.0 <= rank) {
@@ -112,8 +112,8 @@ impl State {
 /// The leader's: changes that no commit holds yet.
 #[derive(Default)]
 pub struct Work {
-    values: Staged<String>,
-    history: Staged<Change>,
+    values: PendingChanges<String>,
+    history: PendingChanges<Change>,
 }
 
 impl Work {
@@ -124,13 +124,13 @@ impl Work {
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     /// See [`State::values`].
-    pub values: replica::Draft<'a, String>,
-    history: replica::Draft<'a, Change>,
+    pub values: replica::PendingTable<'a, String>,
+    history: replica::PendingTable<'a, Change>,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Number of the newest change.
     pub fn version(&self) -> u64 {
         self.history.all().keys().next_back().and_then(|k| k.parse().ok()).unwrap_or(0)
@@ -160,16 +160,16 @@ impl Draft<'_> {
         }
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
-        self.values.stage(batch);
-        self.history.stage(batch);
+    pub fn encode_config(&mut self, batch: &mut Batch) {
+        self.values.encode_pending(batch);
+        self.history.encode_pending(batch);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Place, Who};
+    use crate::config::{ConfigLocation, Who};
     use crush::CrushMap;
 
     struct Config {
@@ -182,8 +182,8 @@ mod tests {
         }
     }
     impl Config {
-        fn draft(&mut self) -> Draft<'_> {
-            self.is.draft(&mut self.work)
+        fn pending(&mut self) -> Pending<'_> {
+            self.is.pending_config(&mut self.work)
         }
     }
 
@@ -191,18 +191,18 @@ mod tests {
     fn the_most_specific_value_wins() {
         let mut c = Config::default();
         let set = |c: &mut Config, k: &str, v: &str| {
-            c.draft().change(Utime::ZERO, "", vec![(k.into(), Some(v.into()))])
+            c.pending().change(Utime::ZERO, "", vec![(k.into(), Some(v.into()))])
         };
         set(&mut c, "global/a", "g");
         set(&mut c, "osd/a", "t");
         set(&mut c, "osd.1/a", "i");
         set(&mut c, "osd/class:ssd/a", "m");
         let mut b = Batch::default();
-        c.draft().stage(&mut b);
+        c.pending().encode_config(&mut b);
         assert!(c.is.commit(&b));
         let get = |e: &str, class: &str| {
-            let place = Place { class: class.into(), ..Place::default() };
-            c.is.effective(e, &place).get("a").map(|x| x.1.clone()).unwrap()
+            let location = ConfigLocation { class: class.into(), ..ConfigLocation::default() };
+            c.is.effective(e, &location).get("a").map(|x| x.1.clone()).unwrap()
         };
         assert_eq!(get("osd.1", ""), "i");
         assert_eq!(get("osd.2", ""), "t");
@@ -211,12 +211,13 @@ mod tests {
         set(&mut c, "client.foo/a", "f");
         set(&mut c, "client.foo.bar/a", "b");
         let mut b = Batch::default();
-        c.draft().stage(&mut b);
+        c.pending().encode_config(&mut b);
         c.is.commit(&b);
-        let get = |e: &str| c.is.effective(e, &Place::default()).get("a").map(|x| x.1.clone()).unwrap();
+        let get =
+            |e: &str| c.is.effective(e, &ConfigLocation::default()).get("a").map(|x| x.1.clone()).unwrap();
         assert_eq!((get("client.foo.x"), get("client.foo.bar.x")), ("f".into(), "b".into()));
         assert_eq!(get("client.foobar"), "g");
-        assert_eq!(c.draft().version(), 6);
+        assert_eq!(c.pending().version(), 6);
     }
 
     #[test]
@@ -245,9 +246,9 @@ mod tests {
                 .enumerate()
         {
             let add = |c: &mut Config, who: &str, v: String| {
-                c.draft().change(Utime::ZERO, "", vec![(format!("{who}/a"), Some(v))]);
+                c.pending().change(Utime::ZERO, "", vec![(format!("{who}/a"), Some(v))]);
                 let mut b = Batch::default();
-                c.draft().stage(&mut b);
+                c.pending().encode_config(&mut b);
                 c.is.commit(&b);
             };
             for other in ["osd/host:h2", "osd/class:hdd", "osd/rack:h1", "osd.1/host:h2", "osd/nonsense:h1"] {
@@ -255,13 +256,17 @@ mod tests {
             }
             add(&mut c, who, n.to_string());
             // The host that an OSD names does not count: it may have been moved in the tree.
-            let all = c.is.effective("osd.1", &Place::of(&crush, "osd.1", "h2"));
+            let all = c.is.effective("osd.1", &ConfigLocation::of(&crush, "osd.1", "h2"));
             assert_eq!(all["a"].1, n.to_string(), "{who}");
         }
-        let place = |host: &str| Place::of(&crush, "client.x", host);
-        assert_eq!(place("h1").buckets.len(), 3, "a client is on its host, in its rack and under its root");
-        assert_eq!(place("elsewhere").buckets, [("host".to_owned(), "elsewhere".to_owned())]);
-        assert_eq!(place(""), Place::default());
+        let location = |host: &str| ConfigLocation::of(&crush, "client.x", host);
+        assert_eq!(
+            location("h1").buckets.len(),
+            3,
+            "a client is on its host, in its rack and under its root"
+        );
+        assert_eq!(location("elsewhere").buckets, [("host".to_owned(), "elsewhere".to_owned())]);
+        assert_eq!(location(""), ConfigLocation::default());
     }
 
     #[test]

@@ -1,20 +1,20 @@
 //! Everything that is wrong, from all services, and what the cluster's log is told of it.
 
-use super::state::Draft;
-use crate::sight::Sight;
+use super::state::Pending;
 use crate::state::View;
+use crate::volatile::VolatileState;
 use crate::{mds, mgr, mon, osd};
 use types::logentry::LogPrio;
 use types::servicemap::{HealthCheck, HealthCheckMap, HealthStatus};
 
 /// Everything that is wrong now, muted or not.
-pub(crate) fn checks(v: &View, sight: &Sight) -> HealthCheckMap {
+pub(crate) fn checks(v: &View, volatile: &VolatileState) -> HealthCheckMap {
     let mut b = HealthCheckMap::default();
     mon::checks(v, &mut b);
-    sight.looks.checks(v, &mut b);
-    osd::health::checks(v, &sight.manager.pgmap, &mut b);
-    sight.stalls.checks(v, &mut b);
-    slow_ops(v, sight, &mut b);
+    volatile.probes.checks(v, &mut b);
+    osd::health::checks(v, &volatile.manager.pgmap, &mut b);
+    volatile.stalls.checks(v, &mut b);
+    slow_ops(v, volatile, &mut b);
     mds::checks(v, &mut b);
     if let Some(severity) = mgr::mgr_down(v) {
         b.add("MGR_DOWN", severity, "no active mgr".to_owned(), 0, Vec::new());
@@ -28,7 +28,7 @@ pub(crate) fn checks(v: &View, sight: &Sight) -> HealthCheckMap {
     // The manager tells of what it sees in reports, whoever it is.
     match v.mgr.report() {
         Some(report) => mgr::checks(report, &mut b),
-        None if !v.mgr.external => v.with_cluster(|c| sight.manager.checks(c, &mut b)),
+        None if !v.mgr.external => v.with_cluster(|c| volatile.manager.checks(c, &mut b)),
         None => {}
     }
     b
@@ -45,10 +45,10 @@ pub(crate) fn overall(v: &View, checks: &HealthCheckMap) -> HealthStatus {
 }
 
 /// Requests that have been slow for long: of daemons, and changes that wait for the quorum.
-fn slow_ops(v: &View, sight: &Sight, b: &mut HealthCheckMap) {
+fn slow_ops(v: &View, volatile: &VolatileState, b: &mut HealthCheckMap) {
     const NAMED: usize = 10;
-    let mut slow = sight.manager.slow_ops();
-    if let Some((since, changes)) = sight.unproposed
+    let mut slow = volatile.manager.slow_ops();
+    if let Some((since, changes)) = volatile.unproposed
         && v.now.since(since) >= v.cfg.settings.secs("mon_op_complaint_time")
     {
         slow.push((format!("mon.{}", v.cfg.name), changes, v.now.since(since).as_secs()));
@@ -71,7 +71,7 @@ fn slow_ops(v: &View, sight: &Sight, b: &mut HealthCheckMap) {
     b.add("SLOW_OPS", HealthStatus::Warn, text, 1, Vec::new());
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Logs what changed, and ends mutes that are over.
     pub(crate) fn tick(&mut self, v: &View, checks: &HealthCheckMap) {
         let mut over = Vec::new();
@@ -86,11 +86,11 @@ impl Draft<'_> {
         for code in over {
             self.mutes.remove(&code);
         }
-        let told = checks.iter().map(|(code, c)| {
+        let logged = checks.iter().map(|(code, c)| {
             let (severity, summary) = (c.severity, c.summary.clone());
             (code.clone(), HealthCheck { severity, summary, detail: Vec::new(), count: c.count })
         });
-        let Some(last) = self.told.replace(HealthCheckMap(told.collect())) else { return };
+        let Some(last) = self.logged.replace(HealthCheckMap(logged.collect())) else { return };
         for (code, c) in checks.iter() {
             let (verb, changed) = match last.get(code) {
                 None => ("failed", true),

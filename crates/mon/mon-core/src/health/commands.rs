@@ -4,10 +4,10 @@ use crate::health;
 use crate::health::Mute;
 use crate::health::{checks, overall};
 use crate::run::Run::{self, Across, Health, Report};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
 use command::print::pretty_timespan_span;
-use command::{Answer, Ask, done, fail, need, render};
+use command::{Answer, CommandRequest, done, fail, need, render};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use types::Errno;
@@ -47,16 +47,16 @@ pub(crate) fn health_json(v: &View, checks: &HealthCheckMap, detail: bool) -> Va
 }
 
 /// What a monitor answers to `ceph ping`.
-pub fn pong(v: &View, sight: &Sight) -> Value {
-    let health = health_json(v, &checks(v, sight), false);
-    json!({"health": health, "mon_status": crate::mon::commands::mon_status_json(v, sight)})
+pub fn pong(v: &View, volatile: &VolatileState) -> Value {
+    let health = health_json(v, &checks(v, volatile), false);
+    json!({"health": health, "mon_status": crate::mon::commands::mon_status_json(v, volatile)})
 }
 
 /// What a manager is told of the cluster every few seconds: `mon_status`, and `health detail`.
-pub(crate) fn digest(v: &View, sight: &Sight) -> (bytes::Bytes, bytes::Bytes) {
-    let health = health_json(v, &checks(v, sight), true);
+pub(crate) fn digest(v: &View, volatile: &VolatileState) -> (bytes::Bytes, bytes::Bytes) {
+    let health = health_json(v, &checks(v, volatile), true);
     let text = |v: &Value| command::print::compact(v).into();
-    (text(&crate::mon::commands::mon_status_json(v, sight)), text(&health))
+    (text(&crate::mon::commands::mon_status_json(v, volatile)), text(&health))
 }
 
 /// `(muted: A(59m) B)`, or nothing.
@@ -76,18 +76,18 @@ pub(crate) fn muted_text(v: &View) -> Option<String> {
     (!list.is_empty()).then(|| format!("(muted: {})", list.join(" ")))
 }
 
-fn health(v: &View, sight: &Sight, a: &Ask) -> Answer {
-    let checks = checks(v, sight);
+fn health(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    let checks = checks(v, volatile);
     let detail = a.text("detail") == "detail";
     let out = health_json(v, &checks, detail);
     let overall = overall(v, &checks);
     let muted = muted_text(v);
     render(a, &out, || {
         let mut text = overall.name().to_owned();
-        let mut order: Vec<_> =
+        let mut sorted: Vec<_> =
             checks.iter().filter(|(code, _)| v.health.mutes.get(code).is_none()).collect();
-        order.sort_by_key(|x| x.1.severity);
-        let parts: Vec<String> = order.iter().map(|(_, c)| c.summary.clone()).collect();
+        sorted.sort_by_key(|x| x.1.severity);
+        let parts: Vec<String> = sorted.iter().map(|(_, c)| c.summary.clone()).collect();
         if !parts.is_empty() {
             text.push_str(&format!(" {}", parts.join("; ")));
         }
@@ -136,7 +136,7 @@ fn parse_ttl(text: &str) -> Result<Duration, String> {
     n.checked_mul(unit).map(Duration::from_secs).ok_or_else(|| "expected digit".to_owned())
 }
 
-fn mute(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn mute(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let code = need(a, "code")?;
     let sticky = a.flag("sticky");
     let ttl = match a.str("ttl") {
@@ -146,7 +146,7 @@ fn mute(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
             Err(why) => return fail(Errno::EINVAL, format!("invalid duration: {t} ({why})")),
         },
     };
-    let checks = checks(v, sight);
+    let checks = checks(v, volatile);
     let c = checks.get(&code);
     if c.is_none() && !sticky {
         return fail(Errno::ENOENT, format!("health alert {code} is not currently raised"));
@@ -161,7 +161,7 @@ fn mute(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn unmute(v: &View, health: &mut health::Draft<'_>, a: &Ask) -> Answer {
+fn unmute(v: &View, health: &mut health::Pending<'_>, a: &CommandRequest) -> Answer {
     match a.str("code") {
         Some(code) => health.mutes.remove(&code),
         None => {

@@ -7,4 +7,4 @@ mod state;
 pub(crate) mod status;
 
 pub(crate) use checks::{checks, overall};
-pub use state::{Draft, Mute, State, Work};
+pub use state::{Mute, Pending, State, Work};

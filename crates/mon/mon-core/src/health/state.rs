@@ -1,7 +1,7 @@
 //! Muted health checks, and the checks that the leader told of last.
 
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
-use replica::{Batch, Staged, Stored, Table};
+use replica::{Batch, PendingChanges, Stored, Table};
 use types::Utime;
 use types::servicemap::HealthCheckMap;
 
@@ -50,16 +50,16 @@ impl State {
         self.mutes.commit(batch);
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        Draft { mutes: replica::Draft::new(&self.mutes, &mut work.mutes), told: &mut work.told }
+    pub fn pending_health<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        Pending { mutes: replica::PendingTable::new(&self.mutes, &mut work.mutes), logged: &mut work.logged }
     }
 }
 
 /// The leader's: changes that no commit holds yet.
 #[derive(Default)]
 pub struct Work {
-    mutes: Staged<Mute>,
-    told: Option<HealthCheckMap>,
+    mutes: PendingChanges<Mute>,
+    logged: Option<HealthCheckMap>,
 }
 
 impl Work {
@@ -70,16 +70,16 @@ impl Work {
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     /// See [`State::mutes`].
-    pub mutes: replica::Draft<'a, Mute>,
+    pub mutes: replica::PendingTable<'a, Mute>,
     /// The checks that the log has been told of, without details.
-    pub told: &'a mut Option<HealthCheckMap>,
+    pub logged: &'a mut Option<HealthCheckMap>,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
-        self.mutes.stage(batch);
+    pub fn encode_health(&mut self, batch: &mut Batch) {
+        self.mutes.encode_pending(batch);
     }
 }

@@ -4,10 +4,10 @@ use crate::health::checks;
 use crate::health::commands::{health_json, muted_text, status_name};
 use crate::mgr::commands::{enabled_modules, service_urls};
 use crate::run::Run::{self, Report};
-use crate::sight::Sight;
 use crate::state::View;
+use crate::volatile::VolatileState;
 use command::print::{byte_u, pretty_timespan_span, si_u};
-use command::{Answer, Ask, render};
+use command::{Answer, CommandRequest, render};
 use mgr_core::services;
 use mgr_core::summary::{files, pg_bars, pgmap_json, rate_lines};
 use serde_json::{Value, json};
@@ -66,8 +66,8 @@ pub(crate) fn osd_summary_json(v: &View) -> Value {
     })
 }
 
-fn status(v: &View, sight: &Sight, a: &Ask) -> Answer {
-    let checks = checks(v, sight);
+fn status(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    let checks = checks(v, volatile);
     let age = v.now.since(v.quorum.since);
     let mgr = v.mgr.map.clone();
     let out = json!({
@@ -77,12 +77,12 @@ fn status(v: &View, sight: &Sight, a: &Ask) -> Answer {
             "epoch": v.monmap().epoch.0, "min_mon_release_name": types::osdmap::release::name(v.monmap().min_mon_release),
             "num_mons": v.monmap().mons.len(),
         },
-        "osdmap": osd_summary_json(v), "pgmap": pgmap_json(&sight.manager.pgmap, &v.osd.map),
+        "osdmap": osd_summary_json(v), "pgmap": pgmap_json(&volatile.manager.pgmap, &v.osd.map),
         "fsmap": files::summary_json(&v.mds.map),
         "mgrmap": {"available": mgr.available, "num_standbys": mgr.standbys.len(), "modules": enabled_modules(v), "services": service_urls(v)},
-        "servicemap": services::json(&sight.service_map(v)), "progress_events": progress_json(v, sight),
+        "servicemap": services::json(&volatile.service_map(v)), "progress_events": progress_json(v, volatile),
     });
-    render(a, &out, || plain(v, sight, &checks))
+    render(a, &out, || plain(v, volatile, &checks))
 }
 
 /// `x(active, since 2m), standbys: y`.
@@ -108,11 +108,11 @@ pub(crate) fn manager_line(v: &View) -> String {
     s
 }
 
-fn plain(v: &View, sight: &Sight, checks: &types::servicemap::HealthCheckMap) -> String {
+fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthCheckMap) -> String {
     let mut s = format!("  cluster:\n    id:     {}\n    health: {}\n", v.fsid(), status_name(v, checks));
-    let mut order: Vec<_> = checks.iter().filter(|(c, _)| v.health.mutes.get(c).is_none()).collect();
-    order.sort_by_key(|x| x.1.severity);
-    for (_, c) in order {
+    let mut sorted: Vec<_> = checks.iter().filter(|(c, _)| v.health.mutes.get(c).is_none()).collect();
+    sorted.sort_by_key(|x| x.1.severity);
+    for (_, c) in sorted {
         s.push_str(&format!("            {}\n", c.summary));
     }
     if let Some(m) = muted_text(v) {
@@ -124,7 +124,7 @@ fn plain(v: &View, sight: &Sight, checks: &types::servicemap::HealthCheckMap) ->
     let out: Vec<&str> =
         v.monmap().ranks.iter().filter(|n| !quorum.contains(n)).map(String::as_str).collect();
     // Services line up with the longest name of one.
-    let services = &sight.service_map(v).services;
+    let services = &volatile.service_map(v).services;
     let wide = services.keys().map(|n| n.len() + 1).max().unwrap_or(0).max("mon:".len());
     s.push_str(&format!(
         " \n  services:\n    {:<wide$} {n} daemons, quorum {} (age {age})",
@@ -145,12 +145,12 @@ fn plain(v: &View, sight: &Sight, checks: &types::servicemap::HealthCheckMap) ->
     for (name, service) in services.iter().filter(|(n, _)| !services::is_own(n)) {
         s.push_str(&format!("    {:<wide$} {}\n", format!("{name}:"), services::summary(service)));
     }
-    let (sum, space) = (sight.manager.pgmap.total(), sight.manager.pgmap.osd_sum());
+    let (sum, space) = (volatile.manager.pgmap.total(), volatile.manager.pgmap.osd_sum());
     s.push_str(&format!(
         " \n  data:\n{}    pools:   {} pools, {} pgs\n    objects: {} objects, {}\n    usage:   {} used, {} / {} avail\n",
         files::volumes_line(&v.mds.map),
         v.osd.map.pools.len(),
-        sight.manager.pgmap.num_pgs(),
+        volatile.manager.pgmap.num_pgs(),
         si_u(sum.num_objects.max(0) as u64),
         byte_u(sum.num_bytes.max(0) as u64),
         byte_u(space.used_raw()),
@@ -158,32 +158,32 @@ fn plain(v: &View, sight: &Sight, checks: &types::servicemap::HealthCheckMap) ->
         byte_u(space.total),
     ));
     s.push_str("    pgs:     ");
-    s.push_str(&pg_bars(&sight.manager.pgmap));
-    let io = rate_lines(&sight.manager.pgmap);
+    s.push_str(&pg_bars(&volatile.manager.pgmap));
+    let io = rate_lines(&volatile.manager.pgmap);
     if !io.is_empty() {
         s.push_str(" \n  io:\n");
         for (k, v) in io {
             s.push_str(&format!("    {:<10}{v}\n", format!("{k}:")));
         }
     }
-    s.push_str(&progress_text(v, sight));
+    s.push_str(&progress_text(v, volatile));
     s.push_str(" \n");
     s
 }
 
 /// What goes on, as the status shows it: the built-in manager's word, or an external one's.
-fn progress_text(v: &View, sight: &Sight) -> String {
+fn progress_text(v: &View, volatile: &VolatileState) -> String {
     if !v.mgr.external {
-        return sight.manager.progress.status_text(v.now);
+        return volatile.manager.progress.status_text(v.now);
     }
     let events = v.mgr.report().into_iter().flat_map(|r| r.progress.values());
     let lines: String = events.filter(|e| e.add_to_ceph_s).map(|e| format!("    {}\n", e.message)).collect();
     if lines.is_empty() { lines } else { format!(" \n  progress:\n{lines}") }
 }
 
-fn progress_json(v: &View, sight: &Sight) -> Value {
+fn progress_json(v: &View, volatile: &VolatileState) -> Value {
     if !v.mgr.external {
-        return sight.manager.progress.status_json(v.now);
+        return volatile.manager.progress.status_json(v.now);
     }
     let events = v.mgr.report().into_iter().flat_map(|r| &r.progress);
     events

@@ -2,4 +2,4 @@
 
 mod state;
 
-pub use state::{Draft, State, Work, line, parse_level};
+pub use state::{Pending, State, Work, line, parse_level};

@@ -1,6 +1,6 @@
 //! The cluster log: a bounded, replicated list of entries that `ceph log last` and `ceph -w` show.
 
-use replica::{Batch, Staged, Stored, Table, num_key};
+use replica::{Batch, PendingChanges, Stored, Table, num_key};
 use types::bounds::cut;
 use types::logentry::{LogEntry, LogPrio};
 
@@ -27,9 +27,9 @@ impl State {
         self.entries.commit(batch);
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        let entries = replica::Draft::new(&self.entries, &mut work.entries);
-        Draft { entries, next: &mut work.next, oldest: &mut work.oldest }
+    pub fn pending_log<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        let entries = replica::PendingTable::new(&self.entries, &mut work.entries);
+        Pending { entries, next: &mut work.next, oldest: &mut work.oldest }
     }
     /// Key of the newest committed entry; empty when there is none.
     pub fn newest(&self) -> String {
@@ -76,7 +76,7 @@ pub fn line(e: &LogEntry) -> String {
 
 /// The leader's: entries that no commit holds yet.
 pub struct Work {
-    entries: Staged<LogEntry>,
+    entries: PendingChanges<LogEntry>,
     next: u64,
     oldest: u64,
 }
@@ -87,7 +87,7 @@ impl Work {
         let number = |k: &String| k.parse().ok();
         let next = is.entries.iter().next_back().and_then(|(k, _)| number(k)).map_or(1, |n: u64| n + 1);
         let oldest = is.entries.iter().next().and_then(|(k, _)| number(k)).unwrap_or(next);
-        Work { entries: Staged::default(), next, oldest }
+        Work { entries: PendingChanges::default(), next, oldest }
     }
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
@@ -96,13 +96,13 @@ impl Work {
 }
 
 /// The log as it will be after the next commit, to add to.
-pub struct Draft<'a> {
-    entries: replica::Draft<'a, LogEntry>,
+pub struct Pending<'a> {
+    entries: replica::PendingTable<'a, LogEntry>,
     next: &'a mut u64,
     oldest: &'a mut u64,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Adds an entry.
     pub fn add(&mut self, mut e: LogEntry) {
         cut(&mut e.msg, TEXT_MAX);
@@ -115,7 +115,7 @@ impl Draft<'_> {
         }
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
-        self.entries.stage(batch);
+    pub fn encode_log(&mut self, batch: &mut Batch) {
+        self.entries.encode_pending(batch);
     }
 }

@@ -3,16 +3,16 @@
 
 use super::publish;
 use super::roles::{LOLIGO_MDS, damaged, erase, human, insert, role, stop, transition_valid};
-use super::state::{Draft, LastBeacon};
+use super::state::{LastBeacon, Pending};
 use crate::event::LogLevel;
 use crate::osd;
+use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
-use crate::then::Then;
 use messages::{MMdsBeacon, MMdsLoadTargets, Message, PaxosHeader};
 use std::collections::BTreeSet;
 use types::Epoch;
-use types::bounds::{bytes_of, says_too_much};
+use types::bounds::{bytes_of, exceeds_metadata_limits};
 use types::fsmap::FSCID_NONE;
 use types::logentry::LogPrio;
 use types::mdsmap::{MdsInfo, state};
@@ -52,7 +52,7 @@ fn is_allowed(v: &View, s: &Session, b: &MMdsBeacon) -> bool {
     let own = s.peer.entity.strip_prefix("mds.") == Some(b.name.as_str()) && s.peer.global_id == b.global_id;
     let small = b.name.len() <= NAME_MAX
         && b.health.metrics.len() <= METRICS_MAX
-        && !says_too_much(&b.sys_info)
+        && !exceeds_metadata_limits(&b.sys_info)
         && b.health.metrics.iter().map(|m| m.message.len() + bytes_of(&m.metadata)).sum::<usize>()
             <= HEALTH_MAX
         && denc::to_bytes(&b.compat, denc::Features::ALL).len() <= COMPAT_MAX;
@@ -64,18 +64,24 @@ fn is_allowed(v: &View, s: &Session, b: &MMdsBeacon) -> bool {
 }
 
 /// Keeps a daemon that is thought dead from writing; the OSDMap epoch that says so.
-fn blocklist(v: &View, osd: &mut osd::Draft<'_>, info: &MdsInfo) -> Epoch {
+fn blocklist(v: &View, osd: &mut osd::Pending<'_>, info: &MdsInfo) -> Epoch {
     let seconds = v.cfg.settings.secs("mon_mds_blocklist_interval");
     // (None that has a rank is without an address.)
     osd.blocklist(v, std::slice::from_ref(&info.addrs), seconds).unwrap_or(Epoch(0))
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// The handler of `beacon`. Beacons wait while a proposal is in flight, so what is decided here is
     /// decided on the newest map.
-    pub(crate) fn beacon(&mut self, v: &View, osd: &mut osd::Draft<'_>, s: &Session, b: MMdsBeacon) -> Then {
+    pub(crate) fn beacon(
+        &mut self,
+        v: &View,
+        osd: &mut osd::Pending<'_>,
+        s: &Session,
+        b: MMdsBeacon,
+    ) -> Response {
         if b.fsid != v.fsid() || !is_allowed(v, s, &b) {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let gid = b.global_id;
         let Some(info) = self.peek().info(gid).cloned() else {
@@ -86,18 +92,18 @@ impl Draft<'_> {
                 LogLevel::Info,
                 format!("mds.{} ({gid}) wants {} but is not in the fsmap", b.name, state::name(b.state)),
             );
-            return Then::Later(null_map(v, s));
+            return Response::Later(null_map(v, s));
         };
         if info.state_seq > b.seq || b.state == state::BOOT {
             // Older than what is known, or booted already: stock does not answer.
-            return Then::Nothing;
+            return Response::Nothing;
         }
-        let seen = Epoch(u32::try_from(b.paxos.version).unwrap_or(u32::MAX));
+        let last_seen_epoch = Epoch(u32::try_from(b.paxos.version).unwrap_or(u32::MAX));
         let effective = self.effective_epoch(gid);
         self.note_beacon(v, s);
         // A daemon that has not seen its newest map may want what that made impossible.
-        if seen != effective {
-            return Then::Later(reply(s, &b, effective));
+        if last_seen_epoch != effective {
+            return Response::Later(reply(s, &b, effective));
         }
         let waits = matches!(info.state, state::STANDBY | state::STANDBY_REPLAY);
         if info.state != b.state {
@@ -105,7 +111,7 @@ impl Draft<'_> {
                 || (info.state == state::STANDBY && b.state == state::DAMAGED)
                 || (matches!(b.state, state::STANDBY | state::STANDBY_REPLAY) && info.rank >= 0);
             if impossible {
-                return Then::Later(reply(s, &b, effective));
+                return Response::Later(reply(s, &b, effective));
             }
         }
         self.update(v, osd, s, b, info)
@@ -115,17 +121,17 @@ impl Draft<'_> {
         self.beacons.insert(s.peer.global_id, LastBeacon { at: v.now, session: Some(s.id), closed: None });
     }
 
-    fn boot(&mut self, v: &View, osd: &mut osd::Draft<'_>, s: &Session, b: MMdsBeacon) -> Then {
+    fn boot(&mut self, v: &View, osd: &mut osd::Pending<'_>, s: &Session, b: MMdsBeacon) -> Response {
         let addrs = s.peer.addrs.clone();
         if addrs.0.iter().all(|a| a.sock.is_none_or(|s| s.port() == 0)) {
             let line = format!("ignoring the boot of mds.{}: its address {addrs} has no port", b.name);
             v.note(LogLevel::Error, line);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         if self.peek().mds_roles.len() >= DAEMONS_MAX {
             let line = format!("ignoring the boot of mds.{}: there are {DAEMONS_MAX} daemons", b.name);
             v.note(LogLevel::Error, line);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         // An earlier process of that name is dead.
         let earlier: Vec<MdsInfo> = self.peek().daemons().filter(|i| i.name == b.name).cloned().collect();
@@ -151,7 +157,7 @@ impl Draft<'_> {
         self.metadata.set(b.global_id.to_string(), b.sys_info.clone());
         self.health.set(b.global_id.to_string(), b.health.clone());
         let epoch = self.peek().epoch;
-        Then::Later(reply(s, &b, epoch))
+        Response::Later(reply(s, &b, epoch))
     }
 
     fn join_fscid(&self, b: &MMdsBeacon) -> i32 {
@@ -161,17 +167,17 @@ impl Draft<'_> {
     fn update(
         &mut self,
         v: &View,
-        osd: &mut osd::Draft<'_>,
+        osd: &mut osd::Pending<'_>,
         s: &Session,
         b: MMdsBeacon,
         info: MdsInfo,
-    ) -> Then {
+    ) -> Response {
         let gid = b.global_id;
         self.complaints(v, &b, &info);
         if b.compat != info.compat {
             v.clog(LogPrio::WARN, format!("{} compat changed unexpectedly", human(&info)));
             self.fail(v, osd, gid);
-            return Then::Later(null_map(v, s));
+            return Response::Later(null_map(v, s));
         }
         let fscid = self.peek().mds_roles.get(&gid).copied().unwrap_or(FSCID_NONE);
         let fs_name =
@@ -190,7 +196,7 @@ impl Draft<'_> {
                 );
                 v.clog(LogPrio::INFO, text);
                 stop(self.next(), gid);
-                return Then::Later(null_map(v, s));
+                return Response::Later(null_map(v, s));
             }
             state::DAMAGED if role(self.peek(), gid).is_some() && info.state != state::STANDBY_REPLAY => {
                 let line =
@@ -198,11 +204,11 @@ impl Draft<'_> {
                 v.note(LogLevel::Error, line);
                 let epoch = blocklist(v, osd, &info);
                 damaged(self.next(), gid, epoch);
-                return Then::Later(reply(s, &b, v.mds.map.epoch));
+                return Response::Later(reply(s, &b, v.mds.map.epoch));
             }
             state::DAMAGED | state::DNE => {
                 self.fail(v, osd, gid);
-                return Then::Later(reply(s, &b, v.mds.map.epoch));
+                return Response::Later(reply(s, &b, v.mds.map.epoch));
             }
             wanted if wanted != info.state && !transition_valid(info.state, wanted) => {
                 let line = format!(
@@ -213,7 +219,7 @@ impl Draft<'_> {
                     state::name(wanted)
                 );
                 v.note(LogLevel::Error, line);
-                return Then::Nothing;
+                return Response::Nothing;
             }
             _ => {}
         }
@@ -233,10 +239,10 @@ impl Draft<'_> {
                 }
             }
             let epoch = self.peek().epoch;
-            return Then::Later(reply(s, &b, epoch));
+            return Response::Later(reply(s, &b, epoch));
         }
         let effective = self.effective_epoch(gid);
-        Then::Later(reply(s, &b, effective))
+        Response::Later(reply(s, &b, effective))
     }
 
     /// Takes over what a daemon complains about, and logs what is new and what is over.
@@ -260,7 +266,7 @@ impl Draft<'_> {
     }
 
     /// A daemon is given up: it is blocklisted if it held a rank, and leaves the map. True when it was there.
-    pub(crate) fn fail(&mut self, v: &View, osd: &mut osd::Draft<'_>, gid: u64) -> bool {
+    pub(crate) fn fail(&mut self, v: &View, osd: &mut osd::Pending<'_>, gid: u64) -> bool {
         let Some(info) = self.peek().info(gid).cloned() else { return false };
         let holds = info.rank >= 0 && info.state != state::STANDBY_REPLAY;
         let epoch = if holds { blocklist(v, osd, &info) } else { Epoch(0) };

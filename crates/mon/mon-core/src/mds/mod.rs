@@ -12,4 +12,4 @@ mod tick;
 pub(crate) use health::checks;
 pub(crate) use publish::{file_systems, is_ours, subscribed};
 pub(crate) use roles::{available_standby, beyond_loligo, erase, human, is_loligo, promote};
-pub use state::{Draft, State, Work};
+pub use state::{Pending, State, Work};

@@ -20,11 +20,11 @@ pub(crate) fn subscribed(v: &View, s: &mut Session, what: &str) -> Option<Messag
     match what {
         "fsmap" => {
             let due = s.is_due(what, epoch.0.into());
-            due.then(|| Message::new(&MFsMap { epoch, fsmap: seen(v, &s.peer) }, f))
+            due.then(|| Message::new(&MFsMap { epoch, fsmap: visible_map(v, &s.peer) }, f))
         }
         "fsmap.user" => {
             let due = s.is_due(what, epoch.0.into());
-            due.then(|| Message::new(&MFsMapUser { epoch, fsmap: seen(v, &s.peer).for_users() }, f))
+            due.then(|| Message::new(&MFsMapUser { epoch, fsmap: visible_map(v, &s.peer).for_users() }, f))
         }
         _ => {
             let map = mdsmap_for(v, s, what)?;
@@ -44,7 +44,7 @@ pub(super) fn message(v: &View, map: &MdsMap, s: &Session) -> MMdsMap {
 }
 
 /// The FSMap as a peer may see it: capabilities may name file systems.
-fn seen(v: &View, peer: &Peer) -> FsMap {
+fn visible_map(v: &View, peer: &Peer) -> FsMap {
     match file_systems(peer) {
         Some(names) => v.mds.map.only(&names.iter().map(String::as_str).collect::<Vec<_>>()),
         None => v.mds.map.clone(),
@@ -68,12 +68,12 @@ fn mdsmap_for(v: &View, s: &Session, what: &str) -> Option<MdsMap> {
             Some(fscid) => fscid,
         }
     } else {
-        let seen = seen(v, &s.peer);
+        let visible = visible_map(v, &s.peer);
         let fscid = match what.strip_prefix("mdsmap.") {
             Some(n) => n.parse().ok()?,
-            None => seen.legacy_client_fscid,
+            None => visible.legacy_client_fscid,
         };
-        seen.filesystems.contains_key(&fscid).then_some(fscid)?
+        visible.filesystems.contains_key(&fscid).then_some(fscid)?
     };
     m.filesystems.get(&fscid).map(|f| f.mds_map.clone())
 }

@@ -8,7 +8,7 @@
 use crate::event::SessionId;
 use bytes::Bytes;
 use messages::MdsHealth;
-use replica::{Batch, Staged, Stored, Table, encoded, num_key};
+use replica::{Batch, PendingChanges, Stored, Table, encoded, num_key};
 use std::collections::BTreeMap;
 use types::fsmap::{FSCID_NONE, FsMap};
 use types::mdsmap::MdsMap;
@@ -106,12 +106,12 @@ impl State {
     }
 
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        Draft {
+    pub fn pending_fsmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        Pending {
             is: self,
             next: &mut work.next,
-            metadata: replica::Draft::new(&self.metadata, &mut work.metadata),
-            health: replica::Draft::new(&self.health, &mut work.health),
+            metadata: replica::PendingTable::new(&self.metadata, &mut work.metadata),
+            health: replica::PendingTable::new(&self.health, &mut work.health),
             beacons: &mut work.beacons,
             last_tick: &mut work.last_tick,
         }
@@ -139,8 +139,8 @@ impl LastBeacon {
 /// The leader's: changes that no commit holds yet, and when it heard of the daemons.
 pub struct Work {
     next: Option<FsMap>,
-    metadata: Staged<Texts>,
-    health: Staged<MdsHealth>,
+    metadata: PendingChanges<Texts>,
+    health: PendingChanges<MdsHealth>,
     beacons: BTreeMap<u64, LastBeacon>,
     last_tick: Utime,
 }
@@ -150,8 +150,8 @@ impl Work {
     pub fn new(is: &State, now: Utime) -> Work {
         Work {
             next: None,
-            metadata: Staged::default(),
-            health: Staged::default(),
+            metadata: PendingChanges::default(),
+            health: PendingChanges::default(),
             beacons: is.map.mds_roles.keys().map(|gid| (*gid, LastBeacon::assumed(now))).collect(),
             last_tick: now,
         }
@@ -185,20 +185,20 @@ fn is_same(map: &FsMap, next: &FsMap) -> bool {
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     /// The committed state.
     pub is: &'a State,
     next: &'a mut Option<FsMap>,
     /// See [`State::metadata`].
-    pub metadata: replica::Draft<'a, Texts>,
+    pub metadata: replica::PendingTable<'a, Texts>,
     /// See [`State::health`].
-    pub health: replica::Draft<'a, MdsHealth>,
+    pub health: replica::PendingTable<'a, MdsHealth>,
     /// The last beacon of each daemon.
     pub beacons: &'a mut BTreeMap<u64, LastBeacon>,
     pub(super) last_tick: &'a mut Utime,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// The map as it will be after the next commit, to change.
     pub fn next(&mut self) -> &mut FsMap {
         let map = &self.is.map;
@@ -230,7 +230,7 @@ impl Draft<'_> {
     }
 
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch, now: Utime) {
+    pub fn encode_fsmap(&mut self, batch: &mut Batch, now: Utime) {
         if let Some(mut next) = self.next.take().filter(|n| !is_same(&self.is.map, n)) {
             for (id, f) in &mut next.filesystems {
                 let changed = self.is.map.filesystems.get(id) != Some(f);
@@ -255,7 +255,7 @@ impl Draft<'_> {
                 batch.delete(num_key(PREFIX, e.into()));
             }
         }
-        self.metadata.stage(batch);
-        self.health.stage(batch);
+        self.metadata.encode_pending(batch);
+        self.health.encode_pending(batch);
     }
 }

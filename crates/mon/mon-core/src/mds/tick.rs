@@ -2,7 +2,7 @@
 //! grow and shrink.
 
 use super::roles::{available_standby, can_serve, follow, human, is_loligo, promote, replacement_for};
-use super::state::{Draft, LastBeacon};
+use super::state::{LastBeacon, Pending};
 use crate::event::LogLevel;
 use crate::osd;
 use crate::state::View;
@@ -18,8 +18,8 @@ const TICK_MISSED: Duration = Duration::from_secs(3);
 /// mistake costs a failover and no data: a replaced daemon is blocklisted.
 const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
-impl Draft<'_> {
-    pub(crate) fn tick(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
+impl Pending<'_> {
+    pub(crate) fn tick(&mut self, v: &View, osd: &mut osd::Pending<'_>) {
         self.first_standbys();
         let all: Vec<i32> = self.peek().filesystems.keys().copied().collect();
         for fscid in &all {
@@ -91,7 +91,7 @@ impl Draft<'_> {
 
     /// Daemons without a beacon for `mds_beacon_grace` are laggy, and so are ours whose session has ended.
     /// Who can be replaced is.
-    fn silent_mds(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
+    fn silent_mds(&mut self, v: &View, osd: &mut osd::Pending<'_>) {
         let grace = v.cfg.settings.secs("mds_beacon_grace").max(Duration::from_secs(1));
         let interval = v.cfg.settings.secs("mds_beacon_interval");
         let slept = v.now.since(*self.last_tick);
@@ -120,7 +120,7 @@ impl Draft<'_> {
         }
     }
 
-    fn silent_daemon(&mut self, v: &View, osd: &mut osd::Draft<'_>, gid: u64) {
+    fn silent_daemon(&mut self, v: &View, osd: &mut osd::Pending<'_>, gid: u64) {
         let Some(info) = self.peek().info(gid).cloned() else { return };
         if !info.is_laggy() {
             let line = format!("no beacon from mds.{} ({gid}, rank {}): laggy", info.name, info.rank);
@@ -192,7 +192,7 @@ impl Draft<'_> {
     }
 
     /// Where a waiting daemon prefers this file system, an active one that does not makes room.
-    fn affinity(&mut self, v: &View, osd: &mut osd::Draft<'_>, fscid: i32) {
+    fn affinity(&mut self, v: &View, osd: &mut osd::Pending<'_>, fscid: i32) {
         let next = self.peek();
         let Some(f) = next.filesystems.get(&fscid) else { return };
         let m = &f.mds_map;

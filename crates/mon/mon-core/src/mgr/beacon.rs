@@ -7,16 +7,16 @@
 //! manager that loses the role is blocklisted with the clients that it ran, so that what it still does as
 //! their active one reaches no OSD.
 
-use super::state::Draft;
+use super::state::Pending;
 use crate::event::LogLevel;
 use crate::osd;
+use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
-use crate::then::Then;
 use messages::{MMgrBeacon, MMgrMap, Message};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::bounds::says_too_much;
+use types::bounds::exceeds_metadata_limits;
 use types::logentry::LogPrio;
 use types::mgrmap::{MgrMap, StandbyInfo};
 use types::servicemap::HealthStatus;
@@ -60,9 +60,9 @@ fn always_on() -> BTreeMap<u32, BTreeSet<String>> {
     BTreeMap::from([(14, set(&NAUTILUS)), (15, set(&OCTOPUS)), (16, set(&OCTOPUS))])
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Gives the role to whom the operator wants to have it, and looks after external managers.
-    pub(crate) fn tick(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
+    pub(crate) fn tick(&mut self, v: &View, osd: &mut osd::Pending<'_>) {
         let external = !v.cfg.settings.flag("mon_mgr_builtin");
         if external != self.peek_external() {
             self.switch(v, osd, external);
@@ -72,7 +72,7 @@ impl Draft<'_> {
         }
     }
 
-    fn switch(&mut self, v: &View, osd: &mut osd::Draft<'_>, external: bool) {
+    fn switch(&mut self, v: &View, osd: &mut osd::Pending<'_>, external: bool) {
         let text = match external {
             true => "The role of the manager goes to external managers (mon_mgr_builtin is false)",
             false => "The role of the manager goes back to the monitors (mon_mgr_builtin is true)",
@@ -111,37 +111,43 @@ impl Draft<'_> {
         }
         self.set_commands(Vec::new());
         self.set_external(external);
-        self.seen.beacons.clear();
-        self.seen.turned_away.clear();
+        self.managers.beacons.clear();
+        self.managers.turned_away.clear();
     }
 
     /// The handler of `mgrbeacon`. Beacons wait while a proposal is in flight, so what is decided here is
     /// decided on the newest map.
-    pub(crate) fn beacon(&mut self, v: &View, osd: &mut osd::Draft<'_>, s: &Session, b: MMgrBeacon) -> Then {
+    pub(crate) fn beacon(
+        &mut self,
+        v: &View,
+        osd: &mut osd::Pending<'_>,
+        s: &Session,
+        b: MMgrBeacon,
+    ) -> Response {
         if b.fsid != v.fsid() || b.name.is_empty() || b.name.len() > NAME_MAX || b.gid == 0 {
-            return Then::Nothing;
+            return Response::Nothing;
         }
-        if !is_manager(s, Some(&b.name), b.gid) || says_too_much(&b.metadata) {
+        if !is_manager(s, Some(&b.name), b.gid) || exceeds_metadata_limits(&b.metadata) {
             let line = format!("ignoring a beacon of mgr.{} ({}) from session {}", b.name, b.gid, s.id);
             v.note(LogLevel::Error, line);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         if !self.peek_external() {
             return self.turn_away(v, s, &b);
         }
         self.earlier_process_of(v, osd, &b);
-        self.seen.beacons.insert(b.gid, v.now);
+        self.managers.beacons.insert(b.gid, v.now);
         if self.peek().active_gid == b.gid {
             self.beacon_of_active(v, b);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         if b.available {
-            return Then::Send(null_map(s));
+            return Response::Send(null_map(s));
         }
         if self.peek().active_gid == 0 {
             self.next().standbys.remove(&b.gid);
             self.make_active(v, b);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         match self.peek().standbys.get(&b.gid) {
             Some(s) if s.available_modules != b.modules => {
@@ -162,12 +168,12 @@ impl Draft<'_> {
                 self.metadata.set(b.name, b.metadata);
             }
         }
-        Then::Nothing
+        Response::Nothing
     }
 
     /// The monitors have the role themselves.
-    fn turn_away(&mut self, v: &View, s: &Session, b: &MMgrBeacon) -> Then {
-        if self.seen.turned_away.len() < TURNED_AWAY_MAX && self.seen.turned_away.insert(b.gid) {
+    fn turn_away(&mut self, v: &View, s: &Session, b: &MMgrBeacon) -> Response {
+        if self.managers.turned_away.len() < TURNED_AWAY_MAX && self.managers.turned_away.insert(b.gid) {
             let line = format!(
                 "mgr.{} waits: the monitors have the manager's role (`ceph config set mon mon_mgr_builtin false` gives it to managers like this)",
                 b.name
@@ -175,13 +181,13 @@ impl Draft<'_> {
             v.note(LogLevel::Info, line);
         }
         match b.available {
-            true => Then::Send(null_map(s)),
-            false => Then::Nothing,
+            true => Response::Send(null_map(s)),
+            false => Response::Nothing,
         }
     }
 
     /// An earlier process of that name is dead.
-    fn earlier_process_of(&mut self, v: &View, osd: &mut osd::Draft<'_>, b: &MMgrBeacon) {
+    fn earlier_process_of(&mut self, v: &View, osd: &mut osd::Pending<'_>, b: &MMgrBeacon) {
         let m = self.peek();
         if m.active_gid != 0 && m.active_name == b.name && m.active_gid != b.gid {
             v.clog(LogPrio::INFO, format!("Active manager daemon {} restarted", b.name));
@@ -236,18 +242,18 @@ impl Draft<'_> {
         if let Some(s) = self.next().standbys.remove(&gid) {
             self.metadata.remove(&s.name);
         }
-        self.seen.beacons.remove(&gid);
+        self.managers.beacons.remove(&gid);
     }
 
     /// The active manager loses the role.
-    fn drop_active(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
+    fn drop_active(&mut self, v: &View, osd: &mut osd::Pending<'_>) {
         let m = self.peek();
         let (gid, name) = (m.active_gid, m.active_name.clone());
         let mut addrs = vec![m.active_addrs.clone()];
         addrs.extend(m.clients.iter().map(|(_, a)| a.clone()));
         let seconds = v.cfg.settings.secs("mon_mgr_blocklist_interval");
         let epoch = osd.blocklist(v, &addrs, seconds);
-        self.seen.beacons.remove(&gid);
+        self.managers.beacons.remove(&gid);
         self.metadata.remove(&name);
         let now = v.now;
         let m = self.next();
@@ -278,29 +284,29 @@ impl Draft<'_> {
         m.active_change = now;
         v.clog(LogPrio::INFO, format!("Activating manager daemon {}", s.name));
         // (Its last beacon is no answer to having become active: it gets the whole grace.)
-        self.seen.beacons.insert(gid, now);
+        self.managers.beacons.insert(gid, now);
         Some(s.name)
     }
 
-    fn external_tick(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
+    fn external_tick(&mut self, v: &View, osd: &mut osd::Pending<'_>) {
         let now = v.now;
         let grace = v.cfg.settings.secs("mon_mgr_beacon_grace").max(Duration::from_secs(1));
         let period = v.cfg.settings.secs("mgr_tick_period");
-        let slept = now.since(self.seen.last_tick);
-        let is_set_back = now < self.seen.last_tick;
-        if is_set_back || !self.seen.last_tick.is_zero() && slept > grace.saturating_sub(period) {
+        let slept = now.since(self.managers.last_tick);
+        let is_set_back = now < self.managers.last_tick;
+        if is_set_back || !self.managers.last_tick.is_zero() && slept > grace.saturating_sub(period) {
             // It was this monitor that was away: nobody's silence counts.
-            self.seen.beacons.values_mut().for_each(|t| *t = now);
+            self.managers.beacons.values_mut().for_each(|t| *t = now);
         }
-        self.seen.last_tick = now;
+        self.managers.last_tick = now;
         let m = self.peek();
         let active = m.active_gid;
         let all: Vec<u64> = m.standbys.keys().copied().chain((active != 0).then_some(active)).collect();
-        self.seen.beacons.retain(|gid, _| all.contains(gid));
+        self.managers.beacons.retain(|gid, _| all.contains(gid));
         for gid in &all {
-            self.seen.beacons.entry(*gid).or_insert(now);
+            self.managers.beacons.entry(*gid).or_insert(now);
         }
-        let silent = |gid: &u64| self.seen.beacons.get(gid).is_some_and(|t| now.since(*t) > grace);
+        let silent = |gid: &u64| self.managers.beacons.get(gid).is_some_and(|t| now.since(*t) > grace);
         let dead: Vec<u64> = all.iter().copied().filter(|g| *g != active && silent(g)).collect();
         let active_is_dead = active != 0 && silent(&active);
         for gid in dead {
@@ -326,7 +332,7 @@ impl Draft<'_> {
     pub(crate) fn fail(
         &mut self,
         v: &View,
-        osd: &mut osd::Draft<'_>,
+        osd: &mut osd::Pending<'_>,
         who: Option<&str>,
     ) -> Result<(), String> {
         let m = self.peek();
@@ -353,7 +359,7 @@ impl Draft<'_> {
 /// True when a session may speak for this manager: a daemon speaks of itself only.
 pub(crate) fn is_manager(s: &Session, name: Option<&str>, gid: u64) -> bool {
     let own = s.peer.entity.strip_prefix("mgr.");
-    own.is_some_and(|n| name.is_none_or(|said| said == n)) && s.peer.global_id == gid
+    own.is_some_and(|n| name.is_none_or(|claimed| claimed == n)) && s.peer.global_id == gid
 }
 
 /// Tells a manager that takes itself for the active one that it is not: it starts anew.

@@ -2,10 +2,10 @@
 
 use crate::mgr::{self, prometheus};
 use crate::run::Run::{self, Across, Read};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
 use command::print::{addrvec, legacy};
-use command::{Answer, Ask, as_json, done, fail, need};
+use command::{Answer, CommandRequest, as_json, done, fail, need};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::mgrmap::{MgrMap, ModuleInfo, ModuleOption};
@@ -32,7 +32,7 @@ const RELEASE: u32 = 16;
 const OURS: [&str; 5] = ["balancer", "crash", "iostat", "progress", "status"];
 
 /// Refuses what only an external manager can be told.
-fn external_only(mgr: &mgr::Draft<'_>) -> Result<(), (Errno, String)> {
+fn external_only(mgr: &mgr::Pending<'_>) -> Result<(), (Errno, String)> {
     if mgr.peek_external() {
         return Ok(());
     }
@@ -57,9 +57,9 @@ fn option_json(o: &ModuleOption) -> Value {
     const TYPES: [&str; 11] =
         ["uint", "int", "str", "float", "bool", "addr", "addrvec", "uuid", "size", "secs", "millisecs"];
     const LEVELS: [&str; 4] = ["basic", "advanced", "dev", "unknown"];
-    let word = |list: &[&'static str], n: u8| list.get(usize::from(n)).copied().unwrap_or("unknown");
+    let name_of = |list: &[&'static str], n: u8| list.get(usize::from(n)).copied().unwrap_or("unknown");
     json!({
-        "name": o.name, "type": word(&TYPES, o.kind), "level": word(&LEVELS, o.level), "flags": o.flags,
+        "name": o.name, "type": name_of(&TYPES, o.kind), "level": name_of(&LEVELS, o.level), "flags": o.flags,
         "default_value": o.default_value, "min": o.min, "max": o.max, "enum_allowed": o.enum_allowed,
         "desc": o.desc, "long_desc": o.long_desc, "tags": o.tags, "see_also": o.see_also,
     })
@@ -71,7 +71,7 @@ fn module_json(m: &ModuleInfo) -> Value {
     json!({"name": m.name, "can_run": m.can_run, "error_string": m.error_string, "module_options": options})
 }
 
-fn dump(v: &View, a: &Ask) -> Answer {
+fn dump(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.mgr.map;
     if let Some(e) = a.int("epoch").filter(|e| *e != i64::from(m.epoch.0)) {
         return fail(Errno::ENOENT, format!("there is no map for epoch {e}"));
@@ -109,7 +109,7 @@ fn dump(v: &View, a: &Ask) -> Answer {
     as_json(a, &out)
 }
 
-fn stat(v: &View, a: &Ask) -> Answer {
+fn stat(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.mgr.map;
     as_json(
         a,
@@ -117,7 +117,7 @@ fn stat(v: &View, a: &Ask) -> Answer {
     )
 }
 
-fn services(v: &View, a: &Ask) -> Answer {
+fn services(v: &View, a: &CommandRequest) -> Answer {
     as_json(a, &json!(service_urls(v)))
 }
 
@@ -129,7 +129,7 @@ fn always_on(external: bool, m: &MgrMap) -> BTreeSet<String> {
     }
 }
 
-fn module_ls(v: &View, a: &Ask) -> Answer {
+fn module_ls(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.mgr.map;
     let always = always_on(v.mgr.external, m);
     let enabled: Vec<String> = enabled_modules(v).difference(&always).cloned().collect();
@@ -150,7 +150,7 @@ fn support(m: &MgrMap, module: &str) -> (bool, Option<String>) {
     (all, active.filter(|i| !i.can_run).map(|i| i.error_string.clone()))
 }
 
-fn module_enable(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn module_enable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let (module, mgr) = (need(a, "module")?, &mut d.mgr);
     if module == prometheus::MODULE && !mgr.peek_external() {
         let is_new = prometheus::enable(v, &mut d.config);
@@ -185,7 +185,7 @@ fn module_enable(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn module_disable(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn module_disable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let (module, mgr) = (need(a, "module")?, &mut d.mgr);
     if module == prometheus::MODULE && !mgr.peek_external() {
         let is_new = prometheus::disable(v, &mut d.config);
@@ -221,7 +221,7 @@ pub(crate) fn managers(v: &View) -> BTreeMap<String, BTreeMap<String, String>> {
     BTreeMap::from([(m.active_name.clone(), all)])
 }
 
-fn metadata(v: &View, a: &Ask) -> Answer {
+fn metadata(v: &View, a: &CommandRequest) -> Answer {
     let all = managers(v);
     let show = |name: &String, m: &BTreeMap<String, String>| {
         let mut out = Map::new();
@@ -247,7 +247,7 @@ pub(crate) fn count(v: &View, what: &str) -> BTreeMap<String, u64> {
     out
 }
 
-fn versions(v: &View, a: &Ask) -> Answer {
+fn versions(v: &View, a: &CommandRequest) -> Answer {
     if !v.mgr.external {
         let out = v.cfg.version.clone();
         return as_json(a, &json!({ out: 1 }));
@@ -255,12 +255,12 @@ fn versions(v: &View, a: &Ask) -> Answer {
     as_json(a, &json!(count(v, "ceph_version")))
 }
 
-fn count_metadata(v: &View, a: &Ask) -> Answer {
+fn count_metadata(v: &View, a: &CommandRequest) -> Answer {
     let what = need(a, "property")?;
     as_json(a, &json!(count(v, &what)))
 }
 
-fn mgr_fail(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn mgr_fail(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     external_only(&d.mgr)?;
     match d.mgr.fail(v, &mut d.osd, a.str("who").filter(|w| !w.is_empty()).as_deref()) {
         Ok(()) => done(""),

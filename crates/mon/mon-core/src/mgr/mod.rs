@@ -14,4 +14,4 @@ pub(crate) mod subs;
 
 pub(crate) use beacon::{BEACON_MAX, is_manager, mgr_down};
 pub(crate) use report::{REPORT_MAX, checks};
-pub use state::{Draft, State, Work};
+pub use state::{Pending, State, Work};

@@ -2,7 +2,7 @@
 //!
 //! The module has no state of its own: it is enabled while the central configuration names a port.
 
-use crate::config::{self, Place, Who};
+use crate::config::{self, ConfigLocation, Who};
 use crate::state::View;
 use core::net::{IpAddr, SocketAddr};
 
@@ -26,7 +26,7 @@ pub(crate) fn listen_address(v: &View, monitor: &str) -> Option<SocketAddr> {
     if v.mgr.external {
         return None;
     }
-    let options = v.config.values_for(&format!("mgr.{monitor}"), &Place::default());
+    let options = v.config.values_for(&format!("mgr.{monitor}"), &ConfigLocation::default());
     let port = parse_port(options.get(PORT_OPTION)?)?;
     let ip = options.get(ADDR_OPTION).and_then(|ip| ip.trim().parse().ok());
     Some(SocketAddr::new(ip.or_else(|| monitor_ip(v, monitor))?, port))
@@ -43,13 +43,13 @@ pub(crate) fn url(v: &View) -> Option<String> {
 }
 
 /// The keys that set the port, in any section, with their values.
-fn port_settings(config: &config::Draft<'_>) -> Vec<(String, Option<u16>)> {
+fn port_settings(config: &config::Pending<'_>) -> Vec<(String, Option<u16>)> {
     let ports = config.values.all().into_iter().filter(|(key, _)| Who::split(key).1 == PORT_OPTION);
     ports.map(|(key, value)| (key, parse_port(&value))).collect()
 }
 
 /// Makes the page available whichever monitor leads. Ports that the operator chose stay. False if it was so.
-pub(crate) fn enable(v: &View, config: &mut config::Draft<'_>) -> bool {
+pub(crate) fn enable(v: &View, config: &mut config::Pending<'_>) -> bool {
     let settings = port_settings(config);
     let for_all = ["mgr", "global"].map(|section| format!("{section}/{PORT_OPTION}"));
     let has_port = settings.iter().any(|(key, port)| port.is_some() && for_all.contains(key));
@@ -60,12 +60,12 @@ pub(crate) fn enable(v: &View, config: &mut config::Draft<'_>) -> bool {
 }
 
 /// Closes the page, and so forgets its port. False if it had none.
-pub(crate) fn disable(v: &View, config: &mut config::Draft<'_>) -> bool {
+pub(crate) fn disable(v: &View, config: &mut config::Pending<'_>) -> bool {
     let changes = port_settings(config).into_iter().map(|(key, _)| (key, None)).collect();
     apply(v, config, changes)
 }
 
-fn apply(v: &View, config: &mut config::Draft<'_>, changes: Vec<(String, Option<String>)>) -> bool {
+fn apply(v: &View, config: &mut config::Pending<'_>, changes: Vec<(String, Option<String>)>) -> bool {
     let has_changed = !changes.is_empty();
     config.change(v.now, "", changes);
     has_changed

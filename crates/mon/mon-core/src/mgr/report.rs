@@ -3,7 +3,7 @@
 //!
 //! Mirrors stock's `MgrStatMonitor`. Nothing of it counts while the role is the monitors' own.
 
-use super::state::Draft;
+use super::state::Pending;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use messages::MMonMgrReport;
 use std::collections::BTreeMap;
@@ -46,7 +46,7 @@ impl Decode for Report {
     }
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Takes a report of the active manager. The caller has found that it comes from there.
     pub(crate) fn reported(&mut self, m: MMonMgrReport) -> Result<(), DencError> {
         let digest: PgMapDigest = Decoder::new(&m.digest).get()?;

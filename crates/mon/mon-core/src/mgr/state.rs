@@ -4,7 +4,7 @@
 use super::report::Report;
 use denc::{Decode, Decoder, Encode};
 use messages::mgr::CommandDesc;
-use replica::{Batch, Staged, Stored, Table, encoded};
+use replica::{Batch, PendingChanges, Stored, Table, encoded};
 use std::collections::{BTreeMap, BTreeSet};
 use types::mgrmap::{MgrMap, StandbyInfo};
 use types::{AddrVec, Epoch, Utime};
@@ -88,23 +88,23 @@ impl State {
         active.into_iter().chain(self.map.standbys.values().map(|s| &s.name)).cloned().collect()
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        Draft {
+    pub fn pending_mgrmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        Pending {
             is: self,
             next: &mut work.next,
             external: &mut work.external,
             modules: &mut work.modules,
             commands: &mut work.commands,
             report: &mut work.report,
-            metadata: replica::Draft::new(&self.metadata, &mut work.metadata),
-            seen: &mut work.seen,
+            metadata: replica::PendingTable::new(&self.metadata, &mut work.metadata),
+            managers: &mut work.managers,
         }
     }
 }
 
 /// What the leader sees of external managers.
 #[derive(Default)]
-pub struct Seen {
+pub struct ExternalManagers {
     /// When each was last heard of, by global id.
     pub beacons: BTreeMap<u64, Utime>,
     /// When beacons were looked at last.
@@ -121,8 +121,8 @@ pub struct Work {
     modules: Option<BTreeSet<String>>,
     commands: Option<Vec<CommandDesc>>,
     report: Option<Option<Report>>,
-    metadata: Staged<Texts>,
-    seen: Seen,
+    metadata: PendingChanges<Texts>,
+    managers: ExternalManagers,
 }
 
 impl Work {
@@ -138,7 +138,7 @@ impl Work {
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     /// The committed state.
     pub is: &'a State,
     next: &'a mut Option<MgrMap>,
@@ -147,12 +147,12 @@ pub struct Draft<'a> {
     commands: &'a mut Option<Vec<CommandDesc>>,
     report: &'a mut Option<Option<Report>>,
     /// See [`State::metadata`].
-    pub metadata: replica::Draft<'a, Texts>,
+    pub metadata: replica::PendingTable<'a, Texts>,
     /// What the leader sees of external managers.
-    pub seen: &'a mut Seen,
+    pub managers: &'a mut ExternalManagers,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// The map.
     pub fn peek(&self) -> &MgrMap {
         self.next.as_ref().unwrap_or(&self.is.map)
@@ -241,7 +241,7 @@ impl Draft<'_> {
         gone
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
+    pub fn encode_mgrmap(&mut self, batch: &mut Batch) {
         fn put<T: Encode>(batch: &mut Batch, key: &str, value: Option<T>) {
             if let Some(v) = value {
                 batch.put(key, encoded(&v));
@@ -255,6 +255,6 @@ impl Draft<'_> {
             Some(None) => batch.delete(REPORT_KEY),
             report => put(batch, REPORT_KEY, report.flatten()),
         }
-        self.metadata.stage(batch);
+        self.metadata.encode_pending(batch);
     }
 }

@@ -90,9 +90,10 @@ pub(crate) fn publish(v: &View, s: &mut Session, versions: KvVersions, changed: 
         }
         let Some(prefix) = what.strip_prefix("kv:") else { continue };
         // (Who asked for less than `config/` was not asked for the right to see options.)
-        let seen = |k: &String| k.starts_with(prefix) && k.starts_with(CONFIG) == prefix.starts_with(CONFIG);
+        let is_visible =
+            |k: &String| k.starts_with(prefix) && k.starts_with(CONFIG) == prefix.starts_with(CONFIG);
         let data: Changes =
-            changed.iter().filter(|(k, _)| seen(k)).map(|(k, v)| (k.clone(), v.clone())).collect();
+            changed.iter().filter(|(k, _)| is_visible(k)).map(|(k, v)| (k.clone(), v.clone())).collect();
         // Who has all of it already need not be told anew.
         if s.is_due(&what, newest) && !data.is_empty() {
             out.push(message(s, newest, prefix, true, data));

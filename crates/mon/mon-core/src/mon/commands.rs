@@ -3,11 +3,11 @@
 use crate::event::Role;
 use crate::log::{line, parse_level};
 use crate::run::Run::{self, Log, Mon, Read, Report};
-use crate::sight::Sight;
 use crate::state::View;
+use crate::volatile::VolatileState;
 use crate::{log, mon};
 use command::print::{addrvec, compact, legacy, pretty};
-use command::{Answer, Ask, Format, as_json, done, fail, need, render, text, text_outs};
+use command::{Answer, CommandRequest, Format, as_json, done, fail, need, render, text, text_outs};
 use core::net::{IpAddr, SocketAddr};
 use mgr_core::services::is_own;
 use serde_json::{Map, Value, json};
@@ -81,7 +81,7 @@ pub(crate) fn monmap_json(m: &MonMap) -> Value {
     })
 }
 
-fn fsid(v: &View, a: &Ask) -> Answer {
+fn fsid(v: &View, a: &CommandRequest) -> Answer {
     let id = v.fsid().to_string();
     render(a, &json!({"fsid": id}), || format!("{id}\n"))
 }
@@ -94,7 +94,7 @@ fn leader_name(v: &View) -> String {
     v.quorum.leader.clone().unwrap_or_default()
 }
 
-fn quorum_status(v: &View, a: &Ask) -> Answer {
+fn quorum_status(v: &View, a: &CommandRequest) -> Answer {
     let out = json!({
         "election_epoch": v.quorum.election_epoch, "quorum": v.quorum_ranks(), "quorum_names": v.quorum_names(),
         "quorum_leader_name": leader_name(v),
@@ -109,7 +109,7 @@ fn quorum_status(v: &View, a: &Ask) -> Answer {
 }
 
 /// What `mon_status` answers.
-pub(crate) fn mon_status_json(v: &View, sight: &Sight) -> Value {
+pub(crate) fn mon_status_json(v: &View, volatile: &VolatileState) -> Value {
     // Before it is asked in, a monitor does not know who else is outside.
     let outside: Vec<&String> = match v.quorum.leader {
         Some(_) => v.monmap().ranks.iter().filter(|n| !v.quorum.quorum.contains(n)).collect(),
@@ -126,16 +126,16 @@ pub(crate) fn mon_status_json(v: &View, sight: &Sight) -> Value {
         },
         "outside_quorum": outside, "extra_probe_peers": [], "sync_provider": [],
         "monmap": monmap_json(v.monmap()),
-        "feature_map": feature_map(sight),
+        "feature_map": feature_map(volatile),
         "stretch_mode": false,
     })
 }
 
-fn mon_status(v: &View, sight: &Sight, a: &Ask) -> Answer {
-    as_json(a, &mon_status_json(v, sight))
+fn mon_status(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    as_json(a, &mon_status_json(v, volatile))
 }
 
-fn mon_stat(v: &View, a: &Ask) -> Answer {
+fn mon_stat(v: &View, a: &CommandRequest) -> Answer {
     let m = v.monmap();
     let (name, ranks) = (leader_name(v), v.quorum_ranks());
     let rank = m.rank_of(&name).unwrap_or(0);
@@ -158,7 +158,7 @@ fn mon_stat(v: &View, a: &Ask) -> Answer {
     render(a, &out, || plain)
 }
 
-fn mon_dump(v: &View, a: &Ask) -> Answer {
+fn mon_dump(v: &View, a: &CommandRequest) -> Answer {
     let m = v.monmap();
     if let Some(e) = a.int("epoch")
         && e != i64::from(m.epoch.0)
@@ -188,7 +188,7 @@ fn mon_dump(v: &View, a: &Ask) -> Answer {
     Ok(o)
 }
 
-fn mon_getmap(v: &View, a: &Ask) -> Answer {
+fn mon_getmap(v: &View, a: &CommandRequest) -> Answer {
     if let Some(e) = a.int("epoch").filter(|e| *e > 0 && *e != i64::from(v.monmap().epoch.0)) {
         return fail(Errno::ENOENT, format!("there is no map for epoch {e}"));
     }
@@ -206,7 +206,7 @@ fn mon_meta(v: &View, name: &str) -> Map<String, Value> {
     m
 }
 
-fn count_metadata(v: &View, a: &Ask) -> Answer {
+fn count_metadata(v: &View, a: &CommandRequest) -> Answer {
     let key = need(a, "property")?;
     let mut n: BTreeMap<&str, u64> = BTreeMap::new();
     for (_, m) in v.mon.metadata.iter() {
@@ -215,7 +215,7 @@ fn count_metadata(v: &View, a: &Ask) -> Answer {
     as_json(a, &json!(n))
 }
 
-fn mon_metadata(v: &View, a: &Ask) -> Answer {
+fn mon_metadata(v: &View, a: &CommandRequest) -> Answer {
     if let Some(id) = a.str("id") {
         if !v.monmap().mons.contains_key(&id) {
             return fail(Errno::ENOENT, "requested mon not found");
@@ -252,20 +252,21 @@ pub(crate) fn osd_versions_map(v: &View) -> BTreeMap<String, u64> {
 
 /// Versions of the monitors in the quorum, as they told them.
 fn mon_versions_map(v: &View) -> BTreeMap<String, u64> {
-    let told = |n: &String| v.mon.metadata.get(n).and_then(|m| m.get("ceph_version")).map(String::as_str);
+    let version_of =
+        |n: &String| v.mon.metadata.get(n).and_then(|m| m.get("ceph_version")).map(String::as_str);
     let names = v.quorum_names();
-    count_versions(names.iter().map(|n| match told(n) {
+    count_versions(names.iter().map(|n| match version_of(n) {
         Some(v) => v,
         None if *n == v.cfg.name => v.cfg.version.as_str(),
         None => "unknown",
     }))
 }
 
-fn mon_versions(v: &View, a: &Ask) -> Answer {
+fn mon_versions(v: &View, a: &CommandRequest) -> Answer {
     as_json(a, &json!(mon_versions_map(v)))
 }
 
-fn versions(v: &View, sight: &Sight, a: &Ask) -> Answer {
+fn versions(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     let mon = mon_versions_map(v);
     // Each monitor is a manager too where that is so: the active one, and those that stand by.
     let mgr = match v.mgr.external {
@@ -277,7 +278,7 @@ fn versions(v: &View, sight: &Sight, a: &Ask) -> Answer {
     let mds = crate::mds::commands::mds::count_by(v, "ceph_version");
     let mut all: Vec<(String, BTreeMap<String, u64>)> =
         vec![("mon".into(), mon), ("mgr".into(), mgr), ("osd".into(), osd), ("mds".into(), mds)];
-    for (name, s) in sight.service_map(v).services.iter().filter(|(n, _)| !is_own(n)) {
+    for (name, s) in volatile.service_map(v).services.iter().filter(|(n, _)| !is_own(n)) {
         let versions =
             s.daemons.values().map(|d| d.metadata.get("ceph_version").map_or("unknown", String::as_str));
         all.push((name.clone(), count_versions(versions)));
@@ -290,9 +291,9 @@ fn versions(v: &View, sight: &Sight, a: &Ask) -> Answer {
     as_json(a, &all.into_iter().map(|(k, m)| (k, json!(m))).collect())
 }
 
-fn version(v: &View, a: &Ask) -> Answer {
+fn version(v: &View, a: &CommandRequest) -> Answer {
     let out = v.cfg.version.clone();
-    if !a.told {
+    if !a.is_tell {
         // `ceph version`: Rook takes the release from this text.
         return match a.format() {
             Format::Plain => text(out + "\n"),
@@ -303,10 +304,10 @@ fn version(v: &View, a: &Ask) -> Answer {
     as_json(a, &json!({"version": "16.2.15", "release": "pacific", "release_type": "stable", "loligo": out}))
 }
 
-fn feature_map(sight: &Sight) -> Value {
+fn feature_map(volatile: &VolatileState) -> Value {
     let mut all: BTreeMap<&str, BTreeMap<u64, u64>> = BTreeMap::new();
     all.entry("mon").or_default().insert(features::SUPPORTED, 1);
-    for p in sight.sessions.values().map(|s| &s.peer).filter(|p| p.authenticated && p.role == Role::Mon) {
+    for p in volatile.sessions.values().map(|s| &s.peer).filter(|p| p.authenticated && p.role == Role::Mon) {
         let kind = p.entity.split_once('.').map_or("client", |(k, _)| k);
         let kind =
             ["mon", "mds", "osd", "client", "mgr"].into_iter().find(|k| *k == kind).unwrap_or("client");
@@ -330,11 +331,11 @@ fn release_of(f: u64) -> &'static str {
     if f & features::SERVER_LUMINOUS == features::SERVER_LUMINOUS { "luminous" } else { "jewel" }
 }
 
-fn peer_features(_: &View, sight: &Sight, a: &Ask) -> Answer {
-    as_json(a, &feature_map(sight))
+fn peer_features(_: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    as_json(a, &feature_map(volatile))
 }
 
-fn node_ls(v: &View, a: &Ask) -> Answer {
+fn node_ls(v: &View, a: &CommandRequest) -> Answer {
     let host =
         |m: Option<&BTreeMap<String, String>>| m.and_then(|m| m.get("hostname")).cloned().unwrap_or_default();
     let mut mon: BTreeMap<String, Vec<Value>> = BTreeMap::new();
@@ -367,11 +368,11 @@ fn node_ls(v: &View, a: &Ask) -> Answer {
     as_json(a, &out)
 }
 
-fn time_sync(v: &View, sight: &Sight, a: &Ask) -> Answer {
-    as_json(a, &sight.looks.status(v))
+fn time_sync(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    as_json(a, &volatile.probes.status(v))
 }
 
-fn log(v: &View, log: &mut log::Draft<'_>, a: &Ask) -> Answer {
+fn log(v: &View, log: &mut log::Pending<'_>, a: &CommandRequest) -> Answer {
     let words = a.list("logtext");
     if words.is_empty() {
         need(a, "logtext")?;
@@ -392,7 +393,7 @@ fn log(v: &View, log: &mut log::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn log_last(v: &View, a: &Ask) -> Answer {
+fn log_last(v: &View, a: &CommandRequest) -> Answer {
     let num = a.int("num").unwrap_or(20).clamp(1, 10_000) as usize;
     let level = match a.str("level") {
         Some(l) => parse_level(&l).ok_or_else(|| (Errno::EINVAL, format!("Invalid severity '{l}'")))?,
@@ -412,8 +413,8 @@ fn log_last(v: &View, a: &Ask) -> Answer {
     render(a, &Value::Array(out), || list.iter().map(|e| line(e)).collect())
 }
 
-fn sessions(_: &View, sight: &Sight, _: &Ask) -> Answer {
-    let out: Vec<Value> = sight.sessions
+fn sessions(_: &View, volatile: &VolatileState, _: &CommandRequest) -> Answer {
+    let out: Vec<Value> = volatile.sessions
         .values()
         // Those with the manager are none of the monitor's.
         .filter(|s| s.peer.role == Role::Mon)
@@ -429,7 +430,7 @@ fn sessions(_: &View, sight: &Sight, _: &Ask) -> Answer {
     text(pretty(&Value::Array(out)))
 }
 
-fn mon_ok(v: &View, a: &Ask) -> Answer {
+fn mon_ok(v: &View, a: &CommandRequest) -> Answer {
     let ids = a.list("ids");
     if ids.is_empty() {
         return fail(Errno::EINVAL, "");
@@ -447,14 +448,14 @@ fn would_be_quorum(v: &View, without: Option<&String>, mons: usize) -> bool {
     v.quorum_names().iter().filter(|n| Some(*n) != without).count() > mons / 2
 }
 
-fn ok_to_add(v: &View, _: &Ask) -> Answer {
+fn ok_to_add(v: &View, _: &CommandRequest) -> Answer {
     if would_be_quorum(v, None, v.monmap().mons.len() + 1) {
         return text_outs("", "");
     }
     fail(Errno::EBUSY, "adding a monitor may break quorum (until that monitor starts)")
 }
 
-fn ok_to_rm(v: &View, a: &Ask) -> Answer {
+fn ok_to_rm(v: &View, a: &CommandRequest) -> Answer {
     let id = need(a, "id")?;
     let mons = v.monmap().mons.len();
     if !v.monmap().mons.contains_key(&id) {
@@ -468,7 +469,7 @@ fn ok_to_rm(v: &View, a: &Ask) -> Answer {
 
 /// Monitors here listen for both protocols from the beginning; one that was given a v1 address only is told
 /// by `mon set-addrs`.
-fn enable_msgr2(v: &View, _: &Ask) -> Answer {
+fn enable_msgr2(v: &View, _: &CommandRequest) -> Answer {
     let v2 = |a: &AddrVec| a.0.iter().any(|a| a.kind == AddrType::Msgr2);
     let without: Vec<&String> =
         v.monmap().mons.iter().filter(|(_, m)| !v2(&m.public_addrs)).map(|(n, _)| n).collect();
@@ -507,7 +508,7 @@ fn parse_mon_addrs(text: &str) -> Option<AddrVec> {
     list.split(',').map(|t| one(t.trim())).collect::<Option<Vec<_>>>().map(AddrVec)
 }
 
-fn mon_add(v: &View, mon: &mut mon::Draft<'_>, a: &Ask) -> Answer {
+fn mon_add(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, addr) = (need(a, "name")?, need(a, "addr")?);
     let Some(addrs) = parse_mon_addrs(&addr) else {
         return fail(Errno::EINVAL, format!("addr {addr} is no address of a monitor"));
@@ -534,7 +535,7 @@ fn mon_add(v: &View, mon: &mut mon::Draft<'_>, a: &Ask) -> Answer {
     done(format!("adding mon.{name} at {addrs}"))
 }
 
-fn mon_set_addrs(v: &View, mon: &mut mon::Draft<'_>, a: &Ask) -> Answer {
+fn mon_set_addrs(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, text) = (need(a, "name")?, need(a, "addrs")?);
     if !mon.peek().mons.contains_key(&name) {
         return fail(Errno::ENOENT, format!("mon.{name} does not exist"));
@@ -547,7 +548,7 @@ fn mon_set_addrs(v: &View, mon: &mut mon::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn mon_rm(_: &View, mon: &mut mon::Draft<'_>, a: &Ask) -> Answer {
+fn mon_rm(_: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     let map = mon.peek();
     let Some(i) = map.mons.get(&name) else {
@@ -562,7 +563,7 @@ fn mon_rm(_: &View, mon: &mut mon::Draft<'_>, a: &Ask) -> Answer {
     done(text)
 }
 
-fn mon_feature_ls(v: &View, a: &Ask) -> Answer {
+fn mon_feature_ls(v: &View, a: &CommandRequest) -> Answer {
     let valued = a.text("with_value") == "--with-value";
     let name = |(bit, f): (usize, &&str)| if valued { format!("{f}({})", 1 << bit) } else { (*f).to_owned() };
     let all: Vec<String> = FEATURES.iter().enumerate().map(name).collect();
@@ -580,7 +581,7 @@ fn mon_feature_ls(v: &View, a: &Ask) -> Answer {
 }
 
 /// All features are set from the beginning: there is none to add.
-fn mon_feature_set(_: &View, a: &Ask) -> Answer {
+fn mon_feature_set(_: &View, a: &CommandRequest) -> Answer {
     let name = need(a, "feature_name")?;
     if !FEATURES.contains(&name.as_str()) {
         return fail(Errno::ENOENT, format!("unknown feature '{name}'"));
@@ -597,7 +598,7 @@ fn mon_feature_set(_: &View, a: &Ask) -> Answer {
     text_outs("", format!("setting feature '{shown}'"))
 }
 
-fn mon_strategy(_: &View, a: &Ask) -> Answer {
+fn mon_strategy(_: &View, a: &CommandRequest) -> Answer {
     match need(a, "strategy")?.as_str() {
         "classic" => text_outs("", ""),
         s @ ("disallow" | "connectivity") => fail(
@@ -609,6 +610,6 @@ fn mon_strategy(_: &View, a: &Ask) -> Answer {
 }
 
 /// (The strategy is always the classic one.)
-fn mon_disallow(_: &View, _: &Ask) -> Answer {
+fn mon_disallow(_: &View, _: &CommandRequest) -> Answer {
     fail(Errno::EINVAL, "You cannot disallow monitors in your current election mode")
 }

@@ -5,10 +5,10 @@
 
 use crate::run::Run::{self, Across, Report};
 use crate::session::Session;
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
 use bytes::Bytes;
-use command::{Answer, Ask, done, render};
+use command::{Answer, CommandRequest, done, render};
 use levels::{Level, Status, StorageLevel};
 use messages::{MFormatLevel, Message};
 use serde_json::json;
@@ -46,10 +46,10 @@ pub(crate) fn boot_refusal(level: StorageLevel, osd: OsdId, metadata: &Metadata)
 fn monitors<'a>(
     v: &View,
     map: &MonMap,
-    sight: &Sight,
+    volatile: &VolatileState,
     metadata: impl Fn(&str) -> Option<&'a Metadata>,
 ) -> Vec<(String, u16)> {
-    let reads = |name: &String| match sight.announced.get(name) {
+    let reads = |name: &String| match volatile.announced.get(name) {
         Some(reads) if v.quorum.quorum.contains(name) => *reads,
         Some(reads) => announced(metadata(name)).min(*reads),
         None => announced(metadata(name)),
@@ -59,8 +59,8 @@ fn monitors<'a>(
 
 /// Makes the metadata of the quorum's monitors agree with what they announced when they connected. Their own
 /// news can be lost with a leader, and the metadata is all that a later leader knows of one that is down.
-pub(crate) fn tick(v: &View, sight: &Sight, mon: &mut super::Draft<'_>) {
-    for (name, reads) in sight.announced.iter().filter(|(name, _)| v.quorum.quorum.contains(name)) {
+pub(crate) fn tick(v: &View, volatile: &VolatileState, mon: &mut super::Pending<'_>) {
+    for (name, reads) in volatile.announced.iter().filter(|(name, _)| v.quorum.quorum.contains(name)) {
         if announced(mon.metadata.get(name)) != *reads && mon.peek().mons.contains_key(name) {
             let mut metadata = mon.metadata.get(name).cloned().unwrap_or_default();
             metadata.insert(levels::METADATA_KEY.to_owned(), reads.to_string());
@@ -79,16 +79,16 @@ fn osds<'a>(map: &OsdMap, metadata: impl Fn(&str) -> Option<&'a Metadata>) -> Ve
     living.filter_map(|osd| Some((format!("osd.{osd}"), reads(osd)?))).collect()
 }
 
-fn show(v: &View, sight: &Sight, a: &Ask) -> Answer {
-    let monitors = monitors(v, v.monmap(), sight, |name| v.mon.metadata.get(name));
+fn show(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    let monitors = monitors(v, v.monmap(), volatile, |name| v.mon.metadata.get(name));
     let osds = osds(&v.osd.map, |id| v.osd.metadata.get(id));
     let status = Status::new(v.mon.level, monitors.into_iter().chain(osds));
     render(a, &json!(status), || format!("{status}\n"))
 }
 
 /// Goes by the next state: a boot that is staged for the same commit counts.
-fn finalize(v: &View, sight: &Sight, d: &mut Drafts<'_>, _: &Ask) -> Answer {
-    let monitors = monitors(v, d.mon.peek(), sight, |name| d.mon.metadata.get(name));
+fn finalize(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, _: &CommandRequest) -> Answer {
+    let monitors = monitors(v, d.mon.peek(), volatile, |name| d.mon.metadata.get(name));
     let osds = osds(d.osd.peek(), |id| d.osd.metadata.get(id));
     let status = Status::new(d.mon.level(), monitors.into_iter().chain(osds));
     let level = status.finalize().map_err(|lagging| (Errno::EBUSY, lagging.to_string()))?;
@@ -104,7 +104,7 @@ fn finalize(v: &View, sight: &Sight, d: &mut Drafts<'_>, _: &Ask) -> Answer {
 
 /// A pool from stock's monitors may be in mode `on`, which has had no effect since. Finalizing is not
 /// to resize it.
-fn hold_autoscaler_back(v: &View, d: &mut Drafts<'_>) {
+fn hold_autoscaler_back(v: &View, d: &mut PendingState<'_>) {
     let map = d.osd.peek();
     for (id, _) in map.pools.iter().filter(|(_, p)| p.pg_autoscale_mode == autoscale::ON) {
         d.keys.set(mgr_core::autoscaler::unconfirmed_key(*id), Bytes::new());

@@ -4,12 +4,12 @@ pub(crate) mod commands;
 mod health;
 pub(crate) mod injection;
 pub(crate) mod level;
-pub(crate) mod looks;
+pub(crate) mod probes;
 mod state;
-pub(crate) mod told;
+pub(crate) mod tell;
 
 pub(crate) use health::checks;
-pub use state::{Draft, State, Work};
+pub use state::{Pending, State, Work};
 
 use crate::session::Session;
 use crate::state::View;

@@ -4,7 +4,7 @@
 
 use denc::Decoder;
 use levels::{Level, StorageLevel};
-use replica::{Batch, Staged, Stored, Table, encoded};
+use replica::{Batch, PendingChanges, Stored, Table, encoded};
 use std::collections::{BTreeMap, BTreeSet};
 use types::monmap::{MonInfo, MonMap};
 use types::{AddrVec, Utime};
@@ -78,9 +78,9 @@ impl State {
         true
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        let metadata = replica::Draft::new(&self.metadata, &mut work.metadata);
-        Draft {
+    pub fn pending_monmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        let metadata = replica::PendingTable::new(&self.metadata, &mut work.metadata);
+        Pending {
             is: self,
             next: &mut work.next,
             level: &mut work.level,
@@ -95,7 +95,7 @@ impl State {
 pub struct Work {
     next: Option<MonMap>,
     level: Option<StorageLevel>,
-    metadata: Staged<Texts>,
+    metadata: PendingChanges<Texts>,
     /// A monitor that is to leave the quorum, and then the map.
     pub(crate) expelled: Option<String>,
 }
@@ -108,16 +108,16 @@ impl Work {
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     is: &'a State,
     next: &'a mut Option<MonMap>,
     level: &'a mut Option<StorageLevel>,
     expelled: &'a mut Option<String>,
     /// See [`State::metadata`].
-    pub metadata: replica::Draft<'a, Texts>,
+    pub metadata: replica::PendingTable<'a, Texts>,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// The map.
     pub fn peek(&self) -> &MonMap {
         self.next.as_ref().unwrap_or(&self.is.map)
@@ -181,8 +181,8 @@ impl Draft<'_> {
         *self.expelled = Some(name.to_owned());
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch) {
-        self.metadata.stage(batch);
+    pub fn encode_monmap(&mut self, batch: &mut Batch) {
+        self.metadata.encode_pending(batch);
         if let Some(level) = self.level.take() {
             replica::level::put(batch, level);
         }
@@ -214,16 +214,16 @@ mod tests {
         };
         let mut work = Work::default();
         let addrs = AddrVec(vec![types::EntityAddr::default()]);
-        is.draft(&mut work).set("0", addrs.clone(), Utime::from_secs(5));
-        is.draft(&mut work).remove("b", Utime::from_secs(5));
+        is.pending_monmap(&mut work).set("0", addrs.clone(), Utime::from_secs(5));
+        is.pending_monmap(&mut work).remove("b", Utime::from_secs(5));
         assert!(work.is_dirty());
         let mut batch = Batch::default();
-        is.draft(&mut work).stage(&mut batch);
+        is.pending_monmap(&mut work).encode_monmap(&mut batch);
         assert_eq!(is.map.ranks, ["a", "b", "c"]);
         assert!(is.commit(&batch) && !work.is_dirty());
         assert_eq!(is.map.ranks, ["a", "c", "0"]);
         assert_eq!((is.map.epoch, is.map.removed_ranks.len()), (Epoch(2), 1));
-        is.draft(&mut work).set("0", addrs, Utime::from_secs(6));
+        is.pending_monmap(&mut work).set("0", addrs, Utime::from_secs(6));
         assert!(!work.is_dirty(), "nothing changed");
     }
 }

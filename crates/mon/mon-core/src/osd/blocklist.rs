@@ -1,13 +1,13 @@
 //! The blocklist of the OSDMap: addresses of processes that are thought dead, which reach no OSD.
 
-use super::state::Draft;
+use super::state::Pending;
 use crate::state::View;
 use std::sync::Arc;
 use std::time::Duration;
 use types::osdmap::Blocklist;
 use types::{AddrType, AddrVec, EntityAddr, Epoch};
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Keeps addresses from reaching OSDs for a while; the epoch that says so.
     pub(crate) fn blocklist(&mut self, v: &View, addrs: &[AddrVec], seconds: Duration) -> Option<Epoch> {
         let all: Vec<EntityAddr> = addrs.iter().flat_map(|a| a.0.iter().copied()).collect();

@@ -1,15 +1,15 @@
 //! OSDs that come and go: boot, and the end that an OSD tells of itself.
 
 use super::flags::{flags_of, set_state, set_weight};
-use super::state::Draft;
+use super::state::Pending;
 use crate::event::LogLevel;
+use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
-use crate::then::Then;
 use levels::StorageLevel;
 use messages::{MMonCommandAck, MOsdBoot, MOsdMarkMeDead, MOsdMarkMeDown, Message};
 use std::sync::Arc;
-use types::bounds::says_too_much;
+use types::bounds::exceeds_metadata_limits;
 use types::logentry::LogPrio;
 use types::osdmap::{flag, state};
 use types::{Epoch, Errno, OsdId};
@@ -17,7 +17,7 @@ use types::{Epoch, Errno, OsdId};
 /// Largest id that an OSD may boot with (`mon_max_osd`).
 const OSD_ID_MAX: i32 = 10_000;
 
-impl Draft<'_> {
+impl Pending<'_> {
     pub(crate) fn boot(
         &mut self,
         v: &View,
@@ -25,31 +25,31 @@ impl Draft<'_> {
         s: &Session,
         osd: OsdId,
         m: MOsdBoot,
-    ) -> Then {
+    ) -> Response {
         let (addrs, features) = (s.peer.addrs.clone(), s.peer.features);
         let fsid = v.fsid();
         let map = &v.osd.map;
         if m.superblock.cluster_fsid != fsid || m.superblock.whoami != osd || osd.0 < 0 || osd.0 >= OSD_ID_MAX
         {
-            return Then::Nothing;
+            return Response::Nothing;
         }
-        if says_too_much(&m.metadata) {
+        if exceeds_metadata_limits(&m.metadata) {
             let line = format!("ignoring the boot of osd.{osd}: its metadata is too large");
             v.note(LogLevel::Error, line);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let uuid = map.uuid(osd).unwrap_or_default();
         if map.exists(osd) && !uuid.is_zero() && uuid != m.superblock.osd_fsid {
             let text =
                 format!("osd.{osd} boots with uuid {}, the map has {uuid}: ignored", m.superblock.osd_fsid);
             v.clog(LogPrio::WARN, text);
-            return Then::Nothing;
+            return Response::Nothing;
         }
         if let Some(rs) = crate::mon::level::boot_refusal(level, osd, &m.metadata) {
             v.clog(LogPrio::WARN, rs.clone());
             // A boot has no answer, but an OSD of any release logs a refused command.
             let (r, cmd) = (Errno::EPERM.negated(), vec!["boot".to_owned()]);
-            return Then::Send(Message::new(
+            return Response::Send(Message::new(
                 &MMonCommandAck { r, rs, cmd, ..Default::default() },
                 s.features(),
             ));
@@ -61,19 +61,19 @@ impl Draft<'_> {
             && map.cluster_addrs.get(osd.0 as usize) == Some(&m.cluster_addrs)
             && map.info(osd).is_some_and(|i| i.up_from > m.boot_epoch)
         {
-            return Then::Maps(m.boot_epoch.0 + 1);
+            return Response::Maps(m.boot_epoch.0 + 1);
         }
         // Already here, because the format level that it announces holds whether or not it comes up now.
         if map.exists(osd) {
             self.metadata.set(osd.0.to_string(), m.metadata.clone());
         }
         if map.has_flag(flag::NOUP) || flags_of(map, osd) & state::NOUP != 0 {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         if map.is_up(osd) {
             // Its former life ends first; the boot is handled again when that is committed.
             self.mark_down(v, osd, "has booted again");
-            return Then::Again(Message::new(&m, s.features()));
+            return Response::Again(Message::new(&m, s.features()));
         }
         let epoch = map.epoch;
         let old = map.info(osd).copied().unwrap_or_default();
@@ -122,7 +122,7 @@ impl Draft<'_> {
         self.beacons.insert(osd, (Epoch(0), v.now));
         v.clog(LogPrio::INFO, format!("osd.{osd} {addrs} boot"));
         let first = m.superblock.current_epoch.0.max(m.boot_epoch.0) + 1;
-        Then::MapsLater(first)
+        Response::MapsLater(first)
     }
 
     /// Stages that an OSD is down.
@@ -157,9 +157,9 @@ impl Draft<'_> {
         total > 0.0 && up / total >= v.cfg.settings.num("mon_osd_min_up_ratio").min(1.0)
     }
 
-    pub(crate) fn mark_me_down(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdMarkMeDown) -> Then {
+    pub(crate) fn mark_me_down(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdMarkMeDown) -> Response {
         if m.fsid != v.fsid() || m.target_osd != osd {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let blocked = v.osd.map.has_flag(flag::NODOWN) || flags_of(&v.osd.map, osd) & state::NODOWN != 0;
         if v.osd.map.is_up(osd) && v.osd.map.addrs(osd) == Some(&m.target_addrs) && !blocked {
@@ -169,19 +169,19 @@ impl Draft<'_> {
             }
         }
         match m.request_ack {
-            true => Then::Later(Message::new(&MOsdMarkMeDown { request_ack: false, ..m }, s.features())),
-            false => Then::Nothing,
+            true => Response::Later(Message::new(&MOsdMarkMeDown { request_ack: false, ..m }, s.features())),
+            false => Response::Nothing,
         }
     }
 
-    pub(crate) fn mark_me_dead(&mut self, v: &View, osd: OsdId, m: MOsdMarkMeDead) -> Then {
+    pub(crate) fn mark_me_dead(&mut self, v: &View, osd: OsdId, m: MOsdMarkMeDead) -> Response {
         if m.fsid != v.fsid() || m.target_osd != osd || v.osd.map.is_up(osd) || !v.osd.map.exists(osd) {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let epoch = v.osd.map.epoch;
         let x = &mut Arc::make_mut(&mut self.next().osd_xinfo)[osd.0 as usize];
         // It speaks of a map that it has seen.
         x.dead_epoch = x.dead_epoch.max(m.epoch.min(epoch));
-        Then::MapsLater(m.epoch.0 + 1)
+        Response::MapsLater(m.epoch.0 + 1)
     }
 }

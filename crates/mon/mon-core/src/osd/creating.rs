@@ -45,11 +45,11 @@ impl Creating {
             same_primary_since: epoch,
             ..Creating::default()
         };
-        c.place(map.pg_to_up_acting_osds(pg).unwrap_or_default());
+        c.set_placement(map.pg_to_up_acting_osds(pg).unwrap_or_default());
         c
     }
 
-    fn place(&mut self, p: UpActing) {
+    fn set_placement(&mut self, p: UpActing) {
         (self.up, self.up_primary) = (p.up, p.up_primary);
         (self.acting, self.acting_primary) = (p.acting, p.acting_primary);
     }
@@ -80,7 +80,7 @@ impl Creating {
         if now.acting_primary != self.acting_primary {
             self.same_primary_since = new.epoch;
         }
-        self.place(now);
+        self.set_placement(now);
         true
     }
 

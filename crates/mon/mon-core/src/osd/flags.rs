@@ -43,11 +43,11 @@ pub(crate) fn flags_of(m: &OsdMap, osd: OsdId) -> u32 {
 /// Names of the map's flags in stock's order of printing, which is not that of the bits.
 pub(crate) fn flag_names(flags: u32) -> String {
     let mut bits: Vec<u32> = (0..32).map(|b| 1u32 << b).filter(|b| flags & b != 0).collect();
-    let place = |b: &u32| match *b {
+    let position = |b: &u32| match *b {
         flag::NOREBALANCE => flag::NOBACKFILL * 2 - 1,
         flag::NOSNAPTRIM => flag::NOTIERAGENT * 2 - 1,
         b => b,
     };
-    bits.sort_by_key(place);
+    bits.sort_by_key(position);
     bits.into_iter().map(flag::names).collect::<Vec<_>>().join(",")
 }

@@ -101,35 +101,45 @@ fn full_checks(v: &View, b: &mut HealthCheckMap) {
     let failsafe = v.cfg.settings.num("osd_failsafe_full_ratio") as f32;
     let (mut full, mut back, near) = (m.full_ratio, m.backfillfull_ratio, m.nearfull_ratio);
     let g = command::print::stringify_f32;
-    let mut order = Vec::new();
+    let mut out_of_order = Vec::new();
     if back < near {
-        order.push(format!("backfillfull_ratio ({}) < nearfull_ratio ({}), increased", g(back), g(near)));
+        out_of_order.push(format!(
+            "backfillfull_ratio ({}) < nearfull_ratio ({}), increased",
+            g(back),
+            g(near)
+        ));
         back = near;
     }
     if full < back {
-        order.push(format!("full_ratio ({}) < backfillfull_ratio ({}), increased", g(full), g(back)));
+        out_of_order.push(format!("full_ratio ({}) < backfillfull_ratio ({}), increased", g(full), g(back)));
         full = back;
     }
     if failsafe > 0.0 && failsafe < full {
-        order.push(format!(
+        out_of_order.push(format!(
             "osd_failsafe_full_ratio ({}) < full_ratio ({}), increased",
             g(failsafe),
             g(full)
         ));
     }
-    if !order.is_empty() {
-        b.add("OSD_OUT_OF_ORDER_FULL", HealthStatus::Err, "full ratio(s) out of order".into(), 0, order);
+    if !out_of_order.is_empty() {
+        b.add(
+            "OSD_OUT_OF_ORDER_FULL",
+            HealthStatus::Err,
+            "full ratio(s) out of order".into(),
+            0,
+            out_of_order,
+        );
     }
     let having = |bit: u32, not: u32| -> Vec<OsdId> {
         m.osds().filter(|o| m.state_of(*o) & bit != 0 && m.state_of(*o) & not == 0).collect()
     };
-    let mut level = |code: &str, sev, osds: Vec<OsdId>, word: &str, is: &str| {
+    let mut level = |code: &str, sev, osds: Vec<OsdId>, label: &str, is: &str| {
         if osds.is_empty() {
             return;
         }
         let n = osds.len();
         let detail = osds.iter().map(|o| format!("osd.{o} is {is}")).collect();
-        b.add(code, sev, format!("{n} {word} osd(s)"), n, detail);
+        b.add(code, sev, format!("{n} {label} osd(s)"), n, detail);
     };
     level("OSD_FULL", HealthStatus::Err, having(state::FULL, 0), "full", "full");
     level(
@@ -198,12 +208,12 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
     let mut set = Vec::new();
     let mut detail = Vec::new();
     let bits = [(pool_flag::NOSCRUB, "noscrub"), (pool_flag::NODEEP_SCRUB, "nodeep-scrub")];
-    for (bit, word) in bits {
-        set.extend(m.pools.values().any(|p| p.flags & bit != 0).then_some(word));
+    for (bit, label) in bits {
+        set.extend(m.pools.values().any(|p| p.flags & bit != 0).then_some(label));
     }
     for (id, p) in m.pools.iter() {
         let has = bits.iter().filter(|(bit, _)| p.flags & bit != 0);
-        detail.extend(has.map(|(_, word)| format!("Pool {} has {word} flag", name(*id))));
+        detail.extend(has.map(|(_, label)| format!("Pool {} has {label} flag", name(*id))));
     }
     if !set.is_empty() {
         let text = format!("Some pool(s) have the {} flag(s) set", set.join(", "));
@@ -273,15 +283,15 @@ fn pool_checks(v: &View, pgs: &PgMap, b: &mut HealthCheckMap) {
         let n = full.len();
         b.add("POOL_FULL", HealthStatus::Warn, format!("{n} pool(s) full"), n, full);
     }
-    for (code, bit, word) in [
+    for (code, bit, label) in [
         ("POOL_BACKFILLFULL", types::pool::flag::BACKFILLFULL, "backfillfull"),
         ("POOL_NEARFULL", types::pool::flag::NEARFULL, "nearfull"),
     ] {
         let pools = m.pools.iter().filter(|(_, p)| p.has_flag(bit));
-        let detail: Vec<String> = pools.map(|(id, _)| format!("pool '{}' is {word}", name(*id))).collect();
+        let detail: Vec<String> = pools.map(|(id, _)| format!("pool '{}' is {label}", name(*id))).collect();
         if !detail.is_empty() {
             let n = detail.len();
-            b.add(code, HealthStatus::Warn, format!("{n} pool(s) {word}"), n, detail);
+            b.add(code, HealthStatus::Warn, format!("{n} pool(s) {label}"), n, detail);
         }
     }
 }

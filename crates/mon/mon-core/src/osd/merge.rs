@@ -4,10 +4,10 @@
 //! manager then begins anew.
 
 use super::reports::is_current;
-use super::state::Draft;
+use super::state::Pending;
+use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
-use crate::then::Then;
 use messages::MOsdPgReadyToMerge;
 use types::osdmap::{OsdMap, UpActing};
 use types::pool::PgMergeMeta;
@@ -36,16 +36,16 @@ impl MergeInterval {
     }
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     pub(crate) fn ready_to_merge(
         &mut self,
         v: &View,
         s: &Session,
         osd: OsdId,
         m: MOsdPgReadyToMerge,
-    ) -> Then {
+    ) -> Response {
         let sent_in = u32::try_from(m.paxos.version).unwrap_or(u32::MAX);
-        let maps = Then::MapsLater(sent_in.saturating_add(1));
+        let maps = Response::MapsLater(sent_in.saturating_add(1));
         let is_pending = |map: &OsdMap| {
             map.pool(m.pgid.pool).and_then(|p| p.pending_merge()).is_some_and(|(seed, _)| seed == m.pgid.seed)
         };

@@ -1,8 +1,10 @@
 //! `MPoolOp`: pools and snapshots as librados asks for them, self-managed snapshot ids above all.
 
-use super::commands::pool::{default_rule, deletable, stage_delete, stage_mksnap, stage_pool, stage_rmsnap};
+use super::commands::pool::{
+    default_rule, deletable, prepare_mksnap, prepare_new_pool, prepare_remove_pool, prepare_rmsnap,
+};
 use super::commands::tier;
-use super::state::Draft;
+use super::state::Pending;
 use crate::authz::mon_capable;
 use crate::event::Peer;
 use crate::mds;
@@ -16,12 +18,12 @@ use std::collections::BTreeMap;
 use types::pool::{PoolType, flag};
 use types::{Errno, PoolId, SnapId};
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Carries out an operation; the answer. Nobody answers a client of another cluster.
     pub(crate) fn pool_op(
         &mut self,
         v: &View,
-        mds: &mds::Draft<'_>,
+        mds: &mds::Pending<'_>,
         peer: &Peer,
         m: &MPoolOp,
     ) -> Option<MPoolOpReply> {
@@ -48,7 +50,7 @@ impl Draft<'_> {
     fn do_pool_op(
         &mut self,
         v: &View,
-        mds: &mds::Draft<'_>,
+        mds: &mds::Pending<'_>,
         peer: &Peer,
         m: &MPoolOp,
     ) -> Result<Option<Bytes>, Errno> {
@@ -74,7 +76,7 @@ impl Draft<'_> {
             let pg_num = (v.cfg.settings.num("osd_pool_default_pg_num") as u32).max(1);
             let size = (v.cfg.settings.num("osd_pool_default_size") as u8).max(1);
             check_rule(&self.peek().crush, rule, PoolType::Replicated, size).map_err(|(errno, _)| errno)?;
-            stage_pool(v, self, &m.name, pg_num, rule as u8, Redundancy::Replicated(size));
+            prepare_new_pool(v, self, &m.name, pg_num, rule as u8, Redundancy::Replicated(size));
             return Ok(None);
         }
         let Some(p) = self.peek().pool(pool).cloned() else {
@@ -104,7 +106,7 @@ impl Draft<'_> {
                     return Err(Errno::EBUSY);
                 }
                 deletable(v, self, pool).map_err(|_| Errno::EPERM)?;
-                stage_delete(self, pool);
+                prepare_remove_pool(self, pool);
                 Ok(None)
             }
             pool_op::CREATE_SNAP => {
@@ -117,7 +119,7 @@ impl Draft<'_> {
                 if p.snaps.values().any(|s| s.name == m.name) {
                     return Ok(None);
                 }
-                stage_mksnap(v, self, pool, &m.name);
+                prepare_mksnap(v, self, pool, &m.name);
                 Ok(None)
             }
             pool_op::DELETE_SNAP => {
@@ -130,7 +132,7 @@ impl Draft<'_> {
                 let Some(snap) = p.snaps.values().find(|s| s.name == m.name).map(|s| s.snap) else {
                     return Ok(None);
                 };
-                stage_rmsnap(v, self, pool, snap);
+                prepare_rmsnap(v, self, pool, snap);
                 Ok(None)
             }
             pool_op::CREATE_UNMANAGED_SNAP => {

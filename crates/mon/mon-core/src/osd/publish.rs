@@ -26,7 +26,7 @@ const FOLLOW_UP: Duration = Duration::from_secs(15);
 /// Messages with maps up to the newest epoch, by first epoch and features, with the epoch behind each: many
 /// sessions need the same.
 #[derive(Default)]
-pub(crate) struct Made(BTreeMap<(u32, u64), (Message, u32)>);
+pub(crate) struct MapMessageCache(BTreeMap<(u32, u64), (Message, u32)>);
 
 fn message(v: &View, oldest: u32) -> MOsdMap {
     let newest = v.osd.map.epoch;
@@ -42,7 +42,7 @@ fn full(v: &View, s: &mut Session) -> Option<Message> {
     Some(Message::new(&m, f))
 }
 
-impl Made {
+impl MapMessageCache {
     /// There is a newer epoch, or nobody needs the same any more.
     pub fn clear(&mut self) {
         self.0.clear();
@@ -157,7 +157,7 @@ pub(crate) fn creates(v: &View, s: &mut Session) -> Option<Message> {
     let osd = s.osd_id().filter(|_| s.subs.contains_key("osd_pg_creates"))?;
     let pgs = v.osd.to_create.get(&OsdId(osd))?;
     let mut m = MOsdPgCreate2 { epoch: v.osd.map.epoch, ..MOsdPgCreate2::default() };
-    let mut told = Vec::new();
+    let mut sent = Vec::new();
     for pg in pgs {
         let Some(c) = v.osd.creating.get(&pg.to_string()) else { continue };
         // Told once in each interval: in an earlier one it may have found that it was not its business.
@@ -167,18 +167,18 @@ pub(crate) fn creates(v: &View, s: &mut Session) -> Option<Message> {
         let spg = mgr_core::shards::primary_shard(&v.osd.map, *pg);
         m.pgs.insert(spg, (c.epoch, c.stamp));
         m.pg_extra.insert(spg, PgCreateExtra { history: c.history(), past_intervals: c.past.clone() });
-        told.push((*pg, c.same_interval_since));
+        sent.push((*pg, c.same_interval_since));
     }
     if m.pgs.is_empty() {
         return None;
     }
     s.creates_sent.retain(|pg, _| v.osd.creating.get(&pg.to_string()).is_some());
-    s.creates_sent.extend(told);
+    s.creates_sent.extend(sent);
     Some(Message::new(&m, s.features()))
 }
 
 /// Answers `mon_get_osdmap`: the maps of named epochs, as far as they are kept.
-pub(crate) fn asked_for(v: &View, m: &MMonGetOsdMap, f: Features) -> Message {
+pub(crate) fn requested_maps(v: &View, m: &MMonGetOsdMap, f: Features) -> Message {
     let State { map, history, .. } = &v.osd;
     let (first, newest) = (history.first, map.epoch.0);
     let there = |e: &u32| history.jump(*e).is_none_or(|behind| behind == *e);

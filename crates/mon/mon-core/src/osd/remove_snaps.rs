@@ -3,11 +3,11 @@
 //! The MDS counts the ids itself, so they may lie above a pool's `snap_seq`. It repeats its request with each
 //! new OSDMap until the same list comes back.
 
-use super::state::Draft;
+use super::state::Pending;
 use crate::event::LogLevel;
+use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
-use crate::then::Then;
 use messages::{MRemoveSnaps, Message, PaxosHeader};
 use std::sync::Arc;
 use types::pool::flag;
@@ -17,9 +17,9 @@ use types::{PoolId, SnapId};
 /// on.
 const SNAP_ID_MAX: u64 = 1 << 62;
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// Stages the removals, and acknowledges them when they are committed.
-    pub(crate) fn remove_snaps(&mut self, v: &View, s: &Session, mut m: MRemoveSnaps) -> Then {
+    pub(crate) fn remove_snaps(&mut self, v: &View, s: &Session, mut m: MRemoveSnaps) -> Response {
         m.snaps.retain(|pool, snaps| {
             let pool = PoolId(i64::from(*pool));
             let Some(p) = self.peek().pool(pool) else { return true };
@@ -35,7 +35,10 @@ impl Draft<'_> {
             }
             true
         });
-        Then::Later(Message::new(&MRemoveSnaps { paxos: PaxosHeader::new(0), snaps: m.snaps }, s.features()))
+        Response::Later(Message::new(
+            &MRemoveSnaps { paxos: PaxosHeader::new(0), snaps: m.snaps },
+            s.features(),
+        ))
     }
 
     fn remove_snap(&mut self, pool: PoolId, snap: SnapId) {

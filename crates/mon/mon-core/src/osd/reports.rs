@@ -2,10 +2,10 @@
 
 use super::failure::Report;
 use super::flags::set_state;
-use super::state::Draft;
+use super::state::Pending;
+use crate::response::Response;
 use crate::session::Session;
 use crate::state::View;
-use crate::then::Then;
 use messages::osd_mon::failure_flags;
 use messages::{MOsdAlive, MOsdBeacon, MOsdFailure, MOsdFull, MOsdPgCreated, MOsdPgTemp};
 use std::collections::BTreeSet;
@@ -20,10 +20,10 @@ pub(super) fn is_current(v: &View, s: &Session, osd: OsdId) -> bool {
     v.osd.map.is_up(osd) && v.osd.map.addrs(osd) == Some(&s.peer.addrs)
 }
 
-impl Draft<'_> {
-    pub(crate) fn alive(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdAlive) -> Then {
+impl Pending<'_> {
+    pub(crate) fn alive(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdAlive) -> Response {
         if !is_current(v, s, osd) {
-            return Then::Maps(m.paxos.version as u32 + 1);
+            return Response::Maps(m.paxos.version as u32 + 1);
         }
         let have = v.osd.map.info(osd).map_or(Epoch(0), |i| i.up_thru);
         if have < m.want {
@@ -31,31 +31,31 @@ impl Draft<'_> {
             let info = &mut Arc::make_mut(&mut self.next().osd_info)[osd.0 as usize];
             info.up_thru = info.up_thru.max(want);
         }
-        Then::MapsLater(m.paxos.version as u32 + 1)
+        Response::MapsLater(m.paxos.version as u32 + 1)
     }
 
-    pub(crate) fn failure(&mut self, v: &View, reporter: OsdId, m: MOsdFailure) -> Then {
+    pub(crate) fn failure(&mut self, v: &View, reporter: OsdId, m: MOsdFailure) -> Response {
         let target = m.target_osd;
         if m.fsid != v.fsid() || !v.osd.map.is_up(reporter) {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let map = &v.osd.map;
         if !map.is_up(target) || map.addrs(target) != Some(&m.target_addrs) {
             // It is about a former life of the target: the reporter needs newer maps.
-            return Then::Maps(m.epoch.0 + 1);
+            return Response::Maps(m.epoch.0 + 1);
         }
         if m.flags & failure_flags::FAILED == 0 {
             if self.failures.cancel(target, reporter) {
                 v.clog(LogPrio::DEBUG, format!("osd.{target} failure report canceled by osd.{reporter}"));
             }
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let waited = Duration::from_secs(m.failed_for_secs.max(0) as u64);
         let since = Utime::from_nanos(v.now.as_nanos().saturating_sub(waited.as_nanos() as u64));
         let immediate = m.flags & failure_flags::IMMEDIATE != 0;
         self.failures.report(target, reporter, Report { since, immediate });
         self.check_failures(v);
-        Then::Nothing
+        Response::Nothing
     }
 
     /// Marks down whoever the claims suffice against.
@@ -90,28 +90,28 @@ impl Draft<'_> {
         }
     }
 
-    pub(crate) fn full(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdFull) -> Then {
+    pub(crate) fn full(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdFull) -> Response {
         const BITS: u32 = state::FULL | state::NEARFULL | state::BACKFILLFULL;
         if !is_current(v, s, osd) || v.osd.map.state_of(osd) & BITS == m.state & BITS {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         let next = self.next();
         set_state(next, osd, BITS, false);
         set_state(next, osd, m.state & BITS, true);
-        Then::Nothing
+        Response::Nothing
     }
 
-    pub(crate) fn beacon(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdBeacon) -> Then {
+    pub(crate) fn beacon(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdBeacon) -> Response {
         if !is_current(v, s, osd) {
-            return Then::Maps(m.paxos.version as u32 + 1);
+            return Response::Maps(m.paxos.version as u32 + 1);
         }
         self.beacons.insert(osd, (m.min_last_epoch_clean, v.now));
-        Then::Nothing
+        Response::Nothing
     }
 
-    pub(crate) fn pgtemp(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdPgTemp) -> Then {
+    pub(crate) fn pgtemp(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdPgTemp) -> Response {
         if !is_current(v, s, osd) || m.pg_temp.len() > 100_000 {
-            return Then::Maps(m.map_epoch.0 + 1);
+            return Response::Maps(m.map_epoch.0 + 1);
         }
         let mut any = false;
         for (pg, osds) in &m.pg_temp {
@@ -140,15 +140,15 @@ impl Draft<'_> {
             let info = &mut Arc::make_mut(&mut self.next().osd_info)[osd.0 as usize];
             info.up_thru = info.up_thru.max(epoch);
         }
-        Then::MapsLater(m.map_epoch.0 + 1)
+        Response::MapsLater(m.map_epoch.0 + 1)
     }
 
-    pub(crate) fn pg_created(&mut self, v: &View, osd: OsdId, m: MOsdPgCreated) -> Then {
+    pub(crate) fn pg_created(&mut self, v: &View, osd: OsdId, m: MOsdPgCreated) -> Response {
         if v.osd.map.acting_primary(m.pgid) != Some(osd) {
-            return Then::Nothing;
+            return Response::Nothing;
         }
         self.creating.remove(&m.pgid.to_string());
-        Then::Nothing
+        Response::Nothing
     }
 }
 

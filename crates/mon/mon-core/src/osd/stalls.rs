@@ -4,7 +4,7 @@
 //! session than the OSD's usual one, and is repeated each second while the stall lasts. So nothing of it is
 //! stored, and a new leader soon knows it, too.
 
-use super::state::Draft;
+use super::state::Pending;
 use crate::state::View;
 use messages::MOsdFailure;
 use messages::stall::DiskStall;
@@ -22,7 +22,7 @@ pub(crate) struct Stalls(BTreeMap<OsdId, (DiskStall, Utime)>);
 
 impl Stalls {
     /// Takes an OSD's report on itself.
-    pub fn report(&mut self, v: &View, draft: &mut Draft<'_>, m: &MOsdFailure) {
+    pub fn report(&mut self, v: &View, pending: &mut Pending<'_>, m: &MOsdFailure) {
         let (osd, map) = (m.target_osd, &v.osd.map);
         // The map has only one of the addresses of an OSD that booted by protocol v1.
         let is_current = map.addrs(osd).is_some_and(|a| a.0.iter().any(|a| m.target_addrs.0.contains(a)));
@@ -35,8 +35,8 @@ impl Stalls {
         };
         self.0.insert(osd, (stall, v.now));
         // It is not known to be dead: it may serve reads from memory until its leases end.
-        if map.is_up(osd) && draft.can_mark_down(v, osd) {
-            draft.mark_down(v, osd, &stall.to_string());
+        if map.is_up(osd) && pending.can_mark_down(v, osd) {
+            pending.mark_down(v, osd, &stall.to_string());
         }
     }
 

@@ -8,9 +8,9 @@
 use super::creating::Creating;
 use super::failure::Failures;
 use super::history::History;
-use super::{STORED, staging};
+use super::{STORED, pending};
 use bytes::Bytes;
-use replica::{Batch, Staged, Stored, Table};
+use replica::{Batch, PendingChanges, Stored, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::interval_set::IntervalSet;
@@ -145,15 +145,15 @@ impl State {
         self.metadata.get(&osd.0.to_string())?.get(key).map(String::as_str)
     }
     /// The next state: this one with what `work` has staged.
-    pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
-        Draft {
+    pub fn pending_osdmap<'a>(&'a self, work: &'a mut Work) -> Pending<'a> {
+        Pending {
             is: self,
             next: &mut work.next,
             ready: &mut work.ready,
             new_creating: &mut work.new_creating,
-            metadata: replica::Draft::new(&self.metadata, &mut work.metadata),
-            creating: replica::Draft::new(&self.creating, &mut work.creating),
-            purged: replica::Draft::new(&self.purged, &mut work.purged),
+            metadata: replica::PendingTable::new(&self.metadata, &mut work.metadata),
+            creating: replica::PendingTable::new(&self.creating, &mut work.creating),
+            purged: replica::PendingTable::new(&self.purged, &mut work.purged),
             failures: &mut work.failures,
             down_since: &mut work.down_since,
             beacons: &mut work.beacons,
@@ -170,9 +170,9 @@ pub struct Work {
     next: Option<OsdMap>,
     /// The map of the epoch that is in flight.
     ready: Option<Full>,
-    metadata: Staged<Texts>,
-    creating: Staged<Creating>,
-    purged: Staged<IntervalSet>,
+    metadata: PendingChanges<Texts>,
+    creating: PendingChanges<Creating>,
+    purged: PendingChanges<IntervalSet>,
     new_creating: BTreeSet<PgId>,
     failures: Failures,
     down_since: BTreeMap<OsdId, Utime>,
@@ -186,9 +186,9 @@ impl Work {
         Work {
             next: None,
             ready: None,
-            metadata: Staged::default(),
-            creating: Staged::default(),
-            purged: Staged::default(),
+            metadata: PendingChanges::default(),
+            creating: PendingChanges::default(),
+            purged: PendingChanges::default(),
             new_creating: BTreeSet::new(),
             failures: Failures::default(),
             down_since: m.osds().filter(|o| m.is_down(*o)).map(|o| (o, now)).collect(),
@@ -203,7 +203,7 @@ impl Work {
 }
 
 /// The state as it will be after the next commit, to read and to change.
-pub struct Draft<'a> {
+pub struct Pending<'a> {
     /// The committed state.
     pub is: &'a State,
     next: &'a mut Option<OsdMap>,
@@ -211,11 +211,11 @@ pub struct Draft<'a> {
     /// PGs that the next map creates: their epoch is known when it is staged.
     pub(super) new_creating: &'a mut BTreeSet<PgId>,
     /// See [`State::metadata`].
-    pub metadata: replica::Draft<'a, Texts>,
+    pub metadata: replica::PendingTable<'a, Texts>,
     /// See [`State::creating`].
-    pub creating: replica::Draft<'a, Creating>,
+    pub creating: replica::PendingTable<'a, Creating>,
     /// See [`State::purged`].
-    pub purged: replica::Draft<'a, IntervalSet>,
+    pub purged: replica::PendingTable<'a, IntervalSet>,
     /// Reports of unreachable OSDs.
     pub failures: &'a mut Failures,
     /// Since when an OSD has been down, as this monitor saw it.
@@ -224,7 +224,7 @@ pub struct Draft<'a> {
     pub beacons: &'a mut BTreeMap<OsdId, (Epoch, Utime)>,
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// The map as it will be after the next commit, to change.
     pub fn next(&mut self) -> &mut OsdMap {
         let map = &self.is.map;
@@ -254,13 +254,13 @@ impl Draft<'_> {
         self.purged.get(&pool.0.to_string()).is_some_and(|s| s.contains(snap.0))
     }
     /// Moves what is staged into `batch`.
-    pub fn stage(&mut self, batch: &mut Batch, now: Utime) {
-        self.metadata.stage(batch);
-        self.purged.stage(batch);
-        staging::end_creating(self);
+    pub fn encode_osdmap(&mut self, batch: &mut Batch, now: Utime) {
+        self.metadata.encode_pending(batch);
+        self.purged.encode_pending(batch);
+        pending::end_creating(self);
         if let Some(next) = self.next.take() {
-            staging::propose(self, next, batch, now);
+            pending::propose(self, next, batch, now);
         }
-        self.creating.stage(batch);
+        self.creating.encode_pending(batch);
     }
 }

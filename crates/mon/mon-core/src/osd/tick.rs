@@ -2,7 +2,7 @@
 
 use super::failure::Failures;
 use super::flags::{flags_of, set_state, set_weight};
-use super::state::Draft;
+use super::state::Pending;
 use crate::state::View;
 use mgr_core::pgmap::PgMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ fn subtree_is_down(m: &OsdMap, osd: OsdId, kind: i32) -> bool {
     bucket.is_some_and(|b| m.crush.devices_under(b).iter().all(|o| !m.is_up(OsdId(*o))))
 }
 
-impl Draft<'_> {
+impl Pending<'_> {
     /// The leader's, every second or so. `pgs` is what is known of the PGs.
     pub(crate) fn tick(&mut self, v: &View, pgs: &PgMap) {
         self.check_failures(v);

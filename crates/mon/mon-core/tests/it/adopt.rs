@@ -62,8 +62,8 @@ fn a_map_of_a_later_release_is_refused_by_name() {
     };
     assert_eq!(refusal(|map| map.require_osd_release = 18), None);
     assert!(refusal(|map| map.require_osd_release = 19).unwrap().contains("requires squid (Ceph 19)"));
-    let said = refusal(|map| {
+    let output = refusal(|map| {
         map.pg_upmap_primaries = std::sync::Arc::new([(types::PgId::new(1, 3), OsdId(0))].into())
     });
-    assert!(said.unwrap().contains("rm-pg-upmap-primary 1.3"));
+    assert!(output.unwrap().contains("rm-pg-upmap-primary 1.3"));
 }

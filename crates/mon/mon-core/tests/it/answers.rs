@@ -33,7 +33,7 @@ fn give(w: &mut World, event: MonEvent) -> (Option<Proposal>, Vec<(SessionId, Me
 }
 
 /// Two clients ask for the same while another proposal is in flight. Gives the answers in the end.
-fn ask_twice(w: &mut World, request: impl Fn(u64) -> Message) -> Vec<Message> {
+fn request_twice(w: &mut World, request: impl Fn(u64) -> Message) -> Vec<Message> {
     let [a, b, c] = [1, 2, 3].map(|n| w.open(Role::Mon, "client.admin", 9000 + n, "allow *"));
     let flag = command(r#"{"prefix":"osd set","key":"nobackfill"}"#, 1);
     let (first, none) = give(w, MonEvent::Message(a, flag));
@@ -56,7 +56,7 @@ fn ask_twice(w: &mut World, request: impl Fn(u64) -> Message) -> Vec<Message> {
 #[test]
 fn whoever_finds_a_pool_made_hears_so_when_it_is_committed() {
     let mut w = World::new(3);
-    ask_twice(&mut w, |tid| command(r#"{"prefix":"osd pool create","pool":"x","pg_num":8}"#, tid));
+    request_twice(&mut w, |tid| command(r#"{"prefix":"osd pool create","pool":"x","pg_num":8}"#, tid));
     assert!(w.core.osdmap().pool_by_name("x").is_some());
 }
 
@@ -64,7 +64,7 @@ fn whoever_finds_a_pool_made_hears_so_when_it_is_committed() {
 fn a_refusal_for_what_another_has_staged_waits_too() {
     let mut w = World::new(3);
     w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"x","pg_num":8}"#);
-    ask_twice(&mut w, |tid| command(r#"{"prefix":"osd pool rename","srcpool":"x","destpool":"y"}"#, tid));
+    request_twice(&mut w, |tid| command(r#"{"prefix":"osd pool rename","srcpool":"x","destpool":"y"}"#, tid));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn the_epoch_in_an_answer_holds_what_another_client_has_asked_for() {
         };
         Message::new(&m, F).with_tid(tid)
     };
-    let epochs: Vec<_> = ask_twice(&mut w, snap)
+    let epochs: Vec<_> = request_twice(&mut w, snap)
         .iter()
         .map(|m| m.decode::<MPoolOpReply>().map(|r| (r.reply_code, r.epoch)).expect("an answer"))
         .collect();
@@ -93,18 +93,18 @@ fn the_epoch_in_an_answer_holds_what_another_client_has_asked_for() {
 fn no_command_that_may_change_something_is_answered_before_what_is_staged_is_committed() {
     let mut w = World::new(3);
     let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
-    let mut asked = 0;
+    let mut count = 0;
     for (tid, prefix) in mon_core::table::changers().enumerate() {
         let json = format!(r#"{{"prefix":"{prefix}"}}"#);
         let (proposal, answers) = give(&mut w, MonEvent::Message(id, command(&json, tid as u64 + 1)));
         let Some(p) = proposal else { continue };
         assert!(answers.is_empty(), "{prefix}: answered before the commit");
-        asked += 1;
+        count += 1;
         // Others of the monitor's own may follow it.
         let mut next = Some(p);
         while let Some(p) = next {
             next = give(&mut w, MonEvent::Committed(p)).0;
         }
     }
-    assert!(asked > 150, "{asked}");
+    assert!(count > 150, "{count}");
 }

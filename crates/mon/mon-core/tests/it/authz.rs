@@ -5,9 +5,9 @@
 //! `LOLIGO_RECORD=1` writes the file anew. Letters in a row name the callers (at the head of the file) who
 //! may; a dot is one who may not.
 
-use command::Ask;
+use command::CommandRequest;
 use mon_core::authz::{self, Verdict};
-use mon_core::rights::{self, Way};
+use mon_core::rights::{self, Channel};
 use mon_core::testing::World;
 use mon_core::{MonEvent, Peer, Role};
 use mon_core::{of_process, table};
@@ -103,10 +103,10 @@ fn who(role: Role, may: impl Fn(&Peer) -> bool) -> String {
         .collect()
 }
 
-fn args(prefix: &str) -> Ask {
+fn args(prefix: &str) -> CommandRequest {
     let text =
         if prefix.starts_with('{') { prefix.to_owned() } else { format!(r#"{{"prefix":"{prefix}"}}"#) };
-    Ask::parse(&[text]).expect("a command")
+    CommandRequest::parse(&[text]).expect("a command")
 }
 
 fn table() -> String {
@@ -122,12 +122,12 @@ fn table() -> String {
     rows.extend(of_process::prefixes().filter(|p| !listed.contains(p)));
     for prefix in rows {
         let a = args(prefix);
-        let cell = |role, way| who(role, |p| rights::command(p, way, &a));
+        let cell = |role, channel| who(role, |p| rights::command(p, channel, &a));
         let cells = [
-            cell(Role::Mon, Way::Service),
-            cell(Role::Mgr, Way::Service),
-            cell(Role::Mon, Way::Tell),
-            cell(Role::Mgr, Way::Tell),
+            cell(Role::Mon, Channel::Service),
+            cell(Role::Mgr, Channel::Service),
+            cell(Role::Mon, Channel::Tell),
+            cell(Role::Mgr, Channel::Tell),
         ];
         let _ = writeln!(out, "{} {prefix}", cells.join(" "));
     }
@@ -152,7 +152,7 @@ fn table() -> String {
 #[test]
 fn a_grant_for_some_keys_allows_no_swap() {
     let swap = args(r#"{"prefix":"config-key swap","key":"x/a"}"#);
-    let may = |caps| rights::command(&peer(Role::Mon, "client.x", caps), Way::Service, &swap);
+    let may = |caps| rights::command(&peer(Role::Mon, "client.x", caps), Channel::Service, &swap);
     assert!(may(r#"allow command "config-key swap""#));
     assert!(!may(r#"allow command "config-key swap" with key prefix "x/""#));
 }
@@ -182,27 +182,27 @@ fn every_command_subscription_and_message_is_allowed_to_whom_the_table_says() {
 fn a_session_without_caps_gets_nothing_from_any_command() {
     let mut w = World::new(1);
     for prefix in table::prefixes() {
-        for (role, way) in [
-            (Role::Mon, Way::Service),
-            (Role::Mon, Way::Tell),
-            (Role::Mgr, Way::Service),
-            (Role::Mgr, Way::Tell),
+        for (role, channel) in [
+            (Role::Mon, Channel::Service),
+            (Role::Mon, Channel::Tell),
+            (Role::Mgr, Channel::Service),
+            (Role::Mgr, Channel::Tell),
         ] {
             let before = w.disk.get("osdmap/full/00000000000000000001").cloned();
-            let (ret, text, data) = w.command_as(role, way, "client.x", "", prefix);
+            let (ret, text, data) = w.command_as(role, channel, "client.x", "", prefix);
             // (The manager tells nobody without rights which commands it has.)
-            let hidden = (role, way) == (Role::Mgr, Way::Service);
-            let wanted = if hidden || rights::known(role, way, prefix) { -13 } else { -22 };
-            assert_eq!((ret, data.len()), (wanted, 0), "{prefix} at {role:?} {way:?}: {text}");
+            let hidden = (role, channel) == (Role::Mgr, Channel::Service);
+            let expected = if hidden || rights::known(role, channel, prefix) { -13 } else { -22 };
+            assert_eq!((ret, data.len()), (expected, 0), "{prefix} at {role:?} {channel:?}: {text}");
             assert_eq!(before, w.disk.get("osdmap/full/00000000000000000001").cloned());
         }
     }
     // No handler is without its row in the table of signatures (such a command would be unknown to everyone).
-    assert!(table::prefixes().iter().all(|c| rights::known(Role::Local, Way::Tell, c)));
+    assert!(table::prefixes().iter().all(|c| rights::known(Role::Local, Channel::Tell, c)));
     // Nor before it is logged in, whatever it claims.
     let mut p = peer(Role::Mon, "client.admin", "allow *");
     p.authenticated = false;
-    assert!(table::prefixes().iter().all(|c| !rights::command(&p, Way::Service, &args(c))));
+    assert!(table::prefixes().iter().all(|c| !rights::command(&p, Channel::Service, &args(c))));
     assert!(authz::SUBSCRIPTIONS.iter().all(|(name, _, _)| !authz::subscription(&p, name)));
     w.event(MonEvent::Tick);
 }
@@ -248,14 +248,14 @@ fn read_rights_reach_no_secret() {
             for c in &all {
                 let (_, text, data) = w.command_as(
                     role,
-                    Way::Service,
+                    Channel::Service,
                     "client.x",
                     if role == Role::Mgr { "allow r" } else { caps },
                     c,
                 );
-                let seen = format!("{text}{}", String::from_utf8_lossy(&data));
+                let output = format!("{text}{}", String::from_utf8_lossy(&data));
                 for s in &secrets {
-                    assert!(!seen.contains(s.as_str()), "{c} shows a secret to {caps}: {seen}");
+                    assert!(!output.contains(s.as_str()), "{c} shows a secret to {caps}: {output}");
                 }
             }
         }

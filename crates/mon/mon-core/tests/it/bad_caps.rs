@@ -16,11 +16,14 @@ fn imported_caps_that_do_not_parse_are_told_of_and_grant_nothing() {
         let (_, _, data) = w.command(Role::Mon, r#"{"prefix":"health","detail":"detail"}"#);
         String::from_utf8_lossy(&data).into_owned()
     };
-    let told = health(&mut w);
-    assert!(told.contains("AUTH_BAD_CAPS: 1 auth entities have invalid capabilities"), "{told}");
-    assert!(told.contains("client.bad mon capability parse failed") && !told.contains(&key), "{told}");
+    let received = health(&mut w);
+    assert!(received.contains("AUTH_BAD_CAPS: 1 auth entities have invalid capabilities"), "{received}");
+    assert!(
+        received.contains("client.bad mon capability parse failed") && !received.contains(&key),
+        "{received}"
+    );
     let (ret, _, _) =
-        w.command_as(Role::Mon, mon_core::rights::Way::Service, "client.bad", "this is wrong", "status");
+        w.command_as(Role::Mon, mon_core::rights::Channel::Service, "client.bad", "this is wrong", "status");
     assert_eq!(ret, -13);
     let mut w = w.restarted();
     assert!(health(&mut w).contains("AUTH_BAD_CAPS"));

@@ -4,7 +4,7 @@ use crate::levels::released;
 use bytes::Bytes;
 use denc::Features;
 use mon_core::Role;
-use mon_core::rights::Way;
+use mon_core::rights::Channel;
 use mon_core::testing::World;
 use serde_json::{Value, json};
 use types::features::SUPPORTED;
@@ -117,7 +117,7 @@ fn the_right_to_fence_a_process_does_not_extend_to_ranges() {
         let mut command = range_command("add", range);
         command["cidr"] = "10.1.0.0/16".into();
         let (found, text, _) =
-            w.command_as(Role::Mon, Way::Service, "client.csi", caps, &command.to_string());
+            w.command_as(Role::Mon, Channel::Service, "client.csi", caps, &command.to_string());
         assert_eq!(found, code, "{caps}: {text}");
     }
 }

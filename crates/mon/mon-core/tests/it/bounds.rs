@@ -34,12 +34,12 @@ fn an_osds_alerts_are_few_and_short() {
     alerts.insert(format!("BLUE{}", "E".repeat(1000)), "long code".into());
     alerts.insert("BLUE no\ncode".into(), "text".into());
     report(&mut w, alerts);
-    let told = own_alerts(&w);
-    assert_eq!(told.len(), 30);
+    let received = own_alerts(&w);
+    assert_eq!(received.len(), 30);
     assert!(
-        told.iter().all(|(_, text)| text.len() < 1100 && !text.contains(char::is_control)),
+        received.iter().all(|(_, text)| text.len() < 1100 && !text.contains(char::is_control)),
         "{:?}",
-        told[0]
+        received[0]
     );
     // What is asked for in the tick that logs all this is done.
     w.env.advance(5);
@@ -72,14 +72,14 @@ fn a_temporary_mapping_names_as_many_osds_as_act() {
     let pg = PgId { pool: *w.core.osdmap().pools.keys().next().unwrap(), seed: 0 };
     let id = w.boot(0);
     let map_epoch = w.core.osdmap().epoch;
-    let mut wish = |n: usize| {
+    let mut request_temp = |n: usize| {
         let osds: Vec<OsdId> = (0..n).map(|i| OsdId((i % 3) as i32)).collect();
         w.send(id, &MOsdPgTemp { map_epoch, pg_temp: [(pg, osds)].into(), ..MOsdPgTemp::default() });
         w.event(MonEvent::Tick);
         w.core.osdmap().pg_temp.len()
     };
-    assert_eq!(wish(100_000), 0);
-    assert_eq!(wish(3), 1);
+    assert_eq!(request_temp(100_000), 0);
+    assert_eq!(request_temp(3), 1);
 }
 
 #[test]

@@ -84,26 +84,26 @@ fn what_a_monitors_own_file_says_goes_before_it() {
 #[test]
 fn the_process_is_told_once_of_each_change() {
     let mut w = World::new(1);
-    let told = |w: &mut World, json: &str| -> Vec<BTreeMap<String, String>> {
+    let received = |w: &mut World, json: &str| -> Vec<BTreeMap<String, String>> {
         let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
         let m = messages::MMonCommand::new(mon_core::testing::FSID, json, bytes::Bytes::new());
         let m = messages::Message::new(&m, denc::Features(types::features::SUPPORTED)).with_tid(id);
-        let (now, mut told) = (w.now(), Vec::new());
+        let (now, mut received) = (w.now(), Vec::new());
         let mut todo = w.core.handle(now, MonEvent::Message(id, m));
         while let Some(e) = todo.pop() {
             match e {
                 MonEffect::Propose(p) => todo.extend(w.core.handle(now, MonEvent::Committed(p))),
-                MonEffect::Central(c) => told.push(c),
+                MonEffect::Central(c) => received.push(c),
                 _ => {}
             }
         }
-        told
+        received
     };
     let set = r#"{"prefix":"config set","who":"mon","name":"mon_clock_drift_allowed","value":"0.5"}"#;
-    let all = told(&mut w, set);
+    let all = received(&mut w, set);
     assert_eq!(all, [BTreeMap::from([("mon_clock_drift_allowed".to_owned(), "0.500000".to_owned())])]);
     let set = r#"{"prefix":"config set","who":"osd","name":"osd_max_backfills","value":"2"}"#;
-    assert!(told(&mut w, set).is_empty(), "it is not for monitors");
+    assert!(received(&mut w, set).is_empty(), "it is not for monitors");
 }
 
 #[test]
@@ -174,7 +174,7 @@ osd_max_backfills = 5
         .iter()
         .map(|o| ["section", "mask", "name", "value"].map(|k| o[k].as_str().unwrap()).join(" "))
         .collect();
-    for wanted in [
+    for expected in [
         "global  mon_pg_warn_max_object_skew 12.000000",
         "osd  osd_client_watch_timeout 31",
         "osd  osd_max_backfills 3",
@@ -183,7 +183,7 @@ osd_max_backfills = 5
         "osd  osd_recovery_sleep 0.250000",
         "client.a  rbd_cache false",
     ] {
-        assert!(all.iter().any(|l| l == wanted), "{wanted} is not in {all:#?}");
+        assert!(all.iter().any(|l| l == expected), "{expected} is not in {all:#?}");
     }
     let bad = w.command_with(
         Role::Mon,

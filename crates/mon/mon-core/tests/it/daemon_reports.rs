@@ -14,8 +14,8 @@ const TIMES: u8 = 5;
 fn open(w: &mut World, osd: i32) -> SessionId {
     let id = w.open(Role::Mgr, &format!("osd.{osd}"), 7000 + osd as u16, "allow *");
     w.send(id, &MMgrOpen { daemon_name: osd.to_string(), ..MMgrOpen::default() });
-    let asked = w.take::<MMgrConfigure>(id);
-    assert_eq!(asked[0].stats_threshold, 5, "useful counters are wanted");
+    let configure = w.take::<MMgrConfigure>(id);
+    assert_eq!(configure[0].stats_threshold, 5, "useful counters are wanted");
     id
 }
 

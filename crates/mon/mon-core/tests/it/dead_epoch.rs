@@ -72,10 +72,11 @@ fn an_osd_that_an_operator_marks_down_is_dead_when_it_says_so_itself() {
     let (code, ..) = w.command(Role::Mon, r#"{"prefix":"osd down","ids":["1"]}"#);
     assert_eq!((code, down_and_dead(&w)), (0, (true, false)));
     let map = w.core.osdmap().clone();
-    let said = |epoch| MOsdMarkMeDead { fsid: map.fsid, target_osd: ONE, epoch, ..MOsdMarkMeDead::default() };
-    w.send(s[0], &said(map.epoch));
+    let output =
+        |epoch| MOsdMarkMeDead { fsid: map.fsid, target_osd: ONE, epoch, ..MOsdMarkMeDead::default() };
+    w.send(s[0], &output(map.epoch));
     assert_eq!(down_and_dead(&w), (true, false), "nobody else can say it");
-    w.send(s[1], &said(Epoch(map.epoch.0 + 1000)));
+    w.send(s[1], &output(Epoch(map.epoch.0 + 1000)));
     assert_eq!(down_and_dead(&w), (true, true));
     assert!(w.core.osdmap().xinfo(ONE).is_some_and(|x| x.dead_epoch <= map.epoch), "no epoch to come");
 }

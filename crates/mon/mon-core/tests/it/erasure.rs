@@ -86,11 +86,11 @@ fn too_few_osds_are_warned_of() {
 fn a_new_primary_is_told_its_shard_and_who_had_which() {
     let (mut w, sessions) = world();
     let up = placement(&w).up;
-    let order = w.take::<MOsdPgCreate2>(sessions[up[0].0 as usize]).pop().unwrap();
-    assert_eq!(order.pgs.keys().map(ToString::to_string).collect::<Vec<_>>(), ["1.0s0"]);
+    let message = w.take::<MOsdPgCreate2>(sessions[up[0].0 as usize]).pop().unwrap();
+    assert_eq!(message.pgs.keys().map(ToString::to_string).collect::<Vec<_>>(), ["1.0s0"]);
     down(&mut w, up[0]);
-    let order = w.take::<MOsdPgCreate2>(sessions[up[1].0 as usize]).pop().unwrap();
-    let (spg, extra) = order.pg_extra.first_key_value().unwrap();
+    let message = w.take::<MOsdPgCreate2>(sessions[up[1].0 as usize]).pop().unwrap();
+    let (spg, extra) = message.pg_extra.first_key_value().unwrap();
     assert_eq!(spg.to_string(), "1.0s1");
     let members = (0..).zip(up).map(|(at, osd)| PgShard { osd, shard: ShardId(at) });
     assert_eq!(extra.past_intervals.participants, members.collect());
@@ -100,15 +100,15 @@ fn a_new_primary_is_told_its_shard_and_who_had_which() {
 fn a_temporary_set_keeps_its_holes() {
     let (mut w, sessions) = world();
     let up = placement(&w).up;
-    let ask = |w: &mut World, osds: &[OsdId]| {
+    let request = |w: &mut World, osds: &[OsdId]| {
         let (map_epoch, pg_temp) = (w.core.osdmap().epoch, [(PG, osds.to_vec())].into());
         w.send(sessions[up[0].0 as usize], &MOsdPgTemp { map_epoch, pg_temp, ..MOsdPgTemp::default() });
         placement(w).acting
     };
     let twice = [up[0], OsdId::NONE, up[0], up[3]];
-    assert_eq!(ask(&mut w, &twice), twice);
-    assert_eq!(ask(&mut w, &[up[0]; 5]), twice, "there is no fifth shard");
-    assert_eq!(ask(&mut w, &[]), up);
+    assert_eq!(request(&mut w, &twice), twice);
+    assert_eq!(request(&mut w, &[up[0]; 5]), twice, "there is no fifth shard");
+    assert_eq!(request(&mut w, &[]), up);
 }
 
 #[test]

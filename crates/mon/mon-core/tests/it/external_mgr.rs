@@ -110,9 +110,12 @@ fn the_first_manager_becomes_active_and_the_next_ones_wait() {
     w.subscribe(x, "mgrmap", 0);
     w.take::<MMgrMap>(x);
     w.send(x, &beacon(x, "x", false));
-    let told = w.take::<MMgrMap>(x).pop().unwrap().map;
-    assert_eq!((told.active_name.as_str(), told.active_gid, told.available), ("x", 4100 + x, false));
-    assert!(told.always_on_modules[&16].contains("balancer"), "its modules run by release");
+    let received = w.take::<MMgrMap>(x).pop().unwrap().map;
+    assert_eq!(
+        (received.active_name.as_str(), received.active_gid, received.available),
+        ("x", 4100 + x, false)
+    );
+    assert!(received.always_on_modules[&16].contains("balancer"), "its modules run by release");
     let y = manager(&mut w, "y");
     w.send(y, &beacon(y, "y", false));
     let desc = CommandDesc {
@@ -167,8 +170,8 @@ fn a_silent_manager_is_replaced_and_kept_from_the_osds() {
     assert_eq!(blocked, [6950, 6951]);
     // It lives after all, and takes itself for the active one.
     w.send(x, &beacon(x, "x", true));
-    let told = w.take::<MMgrMap>(x).pop().unwrap().map;
-    assert_eq!((told.active_gid, told.epoch), (0, Epoch(u32::MAX)));
+    let received = w.take::<MMgrMap>(x).pop().unwrap().map;
+    assert_eq!((received.active_gid, received.epoch), (0, Epoch(u32::MAX)));
     assert_eq!(map(&mut w)["active_name"], "y");
 }
 
@@ -272,9 +275,11 @@ fn the_role_goes_back_to_the_monitors() {
     w.subscribe(x, "mgrmap", 0);
     w.take::<MMgrMap>(x);
     builtin(&mut w, true);
-    let told: MgrMap = w.take::<MMgrMap>(x).pop().unwrap().map;
-    assert_eq!((told.active_name.as_str(), told.available), ("a", true));
-    assert!(told.standbys.is_empty() && told.modules.is_empty() && told.always_on_modules.is_empty());
+    let received: MgrMap = w.take::<MMgrMap>(x).pop().unwrap().map;
+    assert_eq!((received.active_name.as_str(), received.available), ("a", true));
+    assert!(
+        received.standbys.is_empty() && received.modules.is_empty() && received.always_on_modules.is_empty()
+    );
     assert_eq!(w.core.osdmap().blocklist.len(), 1, "what it still does reaches no OSD");
     // It starts anew and waits; the role is not its own.
     w.send(x, &beacon(x, "x", true));
@@ -477,7 +482,7 @@ fn change_all(w: &mut World) {
 }
 
 /// Kinds of messages that the session was sent.
-fn told(w: &World, id: SessionId) -> BTreeSet<&'static str> {
+fn received_kinds(w: &World, id: SessionId) -> BTreeSet<&'static str> {
     w.sent.iter().filter(|(to, _)| *to == id).map(|(_, m)| kinds::name(m.header.kind)).collect()
 }
 
@@ -487,7 +492,7 @@ fn a_snapshot_tells_subscribers_all_that_the_commits_in_it_would_have_told_them(
     let mut follower = World::open_disk(leader.disk.clone());
     let id = subscribe_to_all(&mut leader);
     change_all(&mut leader);
-    let by_commits = told(&leader, id);
+    let by_commits = received_kinds(&leader, id);
     assert_eq!(by_commits.len(), 10, "{by_commits:?}");
 
     let id = subscribe_to_all(&mut follower);
@@ -502,5 +507,5 @@ fn a_snapshot_tells_subscribers_all_that_the_commits_in_it_would_have_told_them(
     follower.event(MonEvent::Quorum(info));
     follower.sent.clear();
     follower.event(MonEvent::Installed(leader.disk.clone()));
-    assert_eq!(told(&follower, id), by_commits);
+    assert_eq!(received_kinds(&follower, id), by_commits);
 }

@@ -14,12 +14,12 @@ fn json_of(w: &mut World, role: Role, command: &str) -> Value {
     assert_eq!(ret, 0, "{command}: {text}");
     serde_json::from_slice(&data).unwrap()
 }
-fn say(w: &mut World, session: SessionId, state: u32) {
+fn report(w: &mut World, session: SessionId, state: u32) {
     let epoch = w.core.osdmap().epoch;
     w.send(session, &MOsdFull { paxos: PaxosHeader::new(epoch.0.into()), map_epoch: epoch, state });
 }
 /// Code, severity, summary and details of all checks about fullness.
-fn told(w: &mut World) -> Vec<Value> {
+fn fullness_checks(w: &mut World) -> Vec<Value> {
     let health = json_of(w, Role::Mon, r#"{"prefix":"health","detail":"detail","format":"json"}"#);
     let all = health["checks"].as_object().unwrap().iter().filter(|(k, _)| k.contains("FULL"));
     all.map(|(k, c)| {
@@ -50,20 +50,24 @@ fn pools_and_health_follow_the_fullest_osd() {
         (state::BACKFILLFULL, "backfillfull", "backfill full", "BACKFILLFULL", "HEALTH_WARN"),
         (state::FULL, "full", "full", "FULL", "HEALTH_ERR"),
     ];
-    for (bit, word, is, code, severity) in levels {
-        say(&mut w, osd, bit);
+    for (bit, label, is, code, severity) in levels {
+        report(&mut w, osd, bit);
         assert_ne!(w.core.osdmap().state_of(OsdId(1)) & bit, 0);
-        assert!(flags(&mut w).iter().all(|f| f.split(',').any(|n| n == word)), "{word}: {:?}", flags(&mut w));
-        let why = if bit == state::FULL { "full (no space)" } else { word };
+        assert!(
+            flags(&mut w).iter().all(|f| f.split(',').any(|n| n == label)),
+            "{label}: {:?}",
+            flags(&mut w)
+        );
+        let why = if bit == state::FULL { "full (no space)" } else { label };
         let pools = [format!("pool 'p' is {why}"), format!("pool 'q' is {why}")];
         let want = [
-            json!([format!("OSD_{code}"), severity, format!("1 {word} osd(s)"), [format!("osd.1 is {is}")]]),
-            json!([format!("POOL_{code}"), "HEALTH_WARN", format!("2 pool(s) {word}"), pools]),
+            json!([format!("OSD_{code}"), severity, format!("1 {label} osd(s)"), [format!("osd.1 is {is}")]]),
+            json!([format!("POOL_{code}"), "HEALTH_WARN", format!("2 pool(s) {label}"), pools]),
         ];
-        assert_eq!(told(&mut w), want, "{word}");
+        assert_eq!(fullness_checks(&mut w), want, "{label}");
     }
-    say(&mut w, osd, 0);
-    assert_eq!((told(&mut w), flags(&mut w)), (vec![], free));
+    report(&mut w, osd, 0);
+    assert_eq!((fullness_checks(&mut w), flags(&mut w)), (vec![], free));
 }
 
 #[test]
@@ -71,7 +75,7 @@ fn an_osd_that_is_out_fills_no_pool() {
     let mut w = World::new(3);
     w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"p","pg_num":8}"#);
     let osd = w.boot(1);
-    say(&mut w, osd, state::FULL);
+    report(&mut w, osd, state::FULL);
     assert!(flags(&mut w)[0].contains("full"), "{:?}", flags(&mut w));
     let (ret, text, _) = w.command(Role::Mon, r#"{"prefix":"osd out","ids":["1"]}"#);
     assert_eq!(ret, 0, "{text}");
@@ -98,11 +102,11 @@ fn a_pool_at_its_quota_is_full_until_reports_say_otherwise() {
     report_bytes(&mut w, 1000);
     let full =
         [json!(["POOL_FULL", "HEALTH_WARN", "1 pool(s) full", ["pool 'p' is full (running out of quota)"]])];
-    assert_eq!(told(&mut w), full);
+    assert_eq!(fullness_checks(&mut w), full);
     assert!(flags(&mut w)[0].contains("full,full_quota"), "{:?}", flags(&mut w));
     let mut w = w.restarted();
     w.advance(1);
-    assert_eq!(told(&mut w), full, "a new leader has no reports yet");
+    assert_eq!(fullness_checks(&mut w), full, "a new leader has no reports yet");
     report_bytes(&mut w, 999);
-    assert!(told(&mut w).is_empty() && !flags(&mut w)[0].contains("full"));
+    assert!(fullness_checks(&mut w).is_empty() && !flags(&mut w)[0].contains("full"));
 }

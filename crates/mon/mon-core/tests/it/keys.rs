@@ -24,8 +24,9 @@ fn an_import_without_caps_or_keys_changes_nothing() {
     let was = entry(&mut w);
     let key = was["key"].as_str().unwrap().to_owned();
     let mut import = |text: &str| {
-        let (ret, said, _) = w.command_with(Role::Mon, r#"{"prefix":"auth import"}"#, text.to_owned().into());
-        (ret, said, entry(&mut w))
+        let (ret, output, _) =
+            w.command_with(Role::Mon, r#"{"prefix":"auth import"}"#, text.to_owned().into());
+        (ret, output, entry(&mut w))
     };
     let bare = format!("[osd.3]\n\tkey = {key}\n");
     let none = "auth import: no caps supplied".to_owned();
@@ -40,8 +41,8 @@ fn an_import_without_caps_or_keys_changes_nothing() {
     );
     assert_eq!(import("hello").0, -22);
     let quoted = format!("{bare}\tcaps mon = \"allow command \\\"osd blocklist\\\"\" ; for us\n");
-    let (ret, said, is) = import(&quoted);
-    assert_eq!((ret, said.as_str()), (0, "imported keyring"));
+    let (ret, output, is) = import(&quoted);
+    assert_eq!((ret, output.as_str()), (0, "imported keyring"));
     assert_eq!(is["caps"], serde_json::json!({"mon": "allow command \"osd blocklist\""}));
 }
 
@@ -49,10 +50,10 @@ fn an_import_without_caps_or_keys_changes_nothing() {
 fn a_rotated_key_is_new_and_keeps_type_and_caps() {
     let mut w = World::new(1);
     let was = entry(&mut w);
-    let (ret, text, said) = run(&mut w, r#"{"prefix":"auth rotate","entity":"osd.3","format":"json"}"#);
+    let (ret, text, output) = run(&mut w, r#"{"prefix":"auth rotate","entity":"osd.3","format":"json"}"#);
     assert_eq!(ret, 0, "{text}");
     let is = entry(&mut w);
-    assert_eq!((&said[0], &is["caps"]), (&is, &was["caps"]));
+    assert_eq!((&output[0], &is["caps"]), (&is, &was["caps"]));
     assert_ne!(is["key"], was["key"]);
     assert_eq!(key(&is["key"]).kind(), key(&was["key"]).kind());
     assert_eq!(run(&mut w, r#"{"prefix":"auth rotate","entity":"mon."}"#).0, -22, "theirs is in files");

@@ -4,7 +4,7 @@ use denc::Features;
 use messages::Message;
 use messages::mon::{MMonCommand, MMonCommandAck};
 use mon_core::testing::{FSID, World};
-use mon_core::{MemberNews, MonEffect, MonEvent, Proposal, QuorumInfo, Role, SessionId};
+use mon_core::{MemberReport, MonEffect, MonEvent, Proposal, QuorumInfo, Role, SessionId};
 use types::MonState;
 use types::features::SUPPORTED;
 
@@ -161,13 +161,13 @@ fn what_a_member_tells_its_leader_counts_although_the_leader_learns_of_its_elect
     let electing =
         QuorumInfo { state: MonState::Electing, leads: false, leader: None, quorum: vec![], ..peon(&w) };
     w.event(MonEvent::Quorum(electing));
-    let news = MemberNews {
+    let report = MemberReport {
         name: "b".into(),
         mgr_addrs: w.core.monmap().mons["a"].public_addrs.clone(),
         metadata: [("hostname".to_owned(), "two".to_owned())].into(),
-        ..MemberNews::default()
+        ..MemberReport::default()
     };
-    w.event(MonEvent::News(news));
+    w.event(MonEvent::MemberReport(report));
     let leads = QuorumInfo {
         state: MonState::Leader,
         leads: true,
@@ -201,16 +201,16 @@ fn who_is_no_member_any_more_ends_its_sessions_at_once() {
 #[test]
 fn who_asks_in_vain_to_join_does_not_fill_the_log() {
     let mut w = World::new(1);
-    let asks = |w: &mut World, name: &str| {
-        w.event(MonEvent::JoinAsked { name: name.into(), node: 9, addrs: Default::default() });
+    let request_join = |w: &mut World, name: &str| {
+        w.event(MonEvent::JoinRequested { name: name.into(), node: 9, addrs: Default::default() });
         w.lines.iter().filter(|l| l.contains("asks to join")).count()
     };
     w.lines.clear();
     for _ in 0..100 {
-        asks(&mut w, "c");
+        request_join(&mut w, "c");
     }
-    assert_eq!(asks(&mut w, "c"), 1);
-    assert_eq!(asks(&mut w, "d"), 2);
+    assert_eq!(request_join(&mut w, "c"), 1);
+    assert_eq!(request_join(&mut w, "d"), 2);
     w.advance(61);
-    assert_eq!(asks(&mut w, "d"), 3);
+    assert_eq!(request_join(&mut w, "d"), 3);
 }

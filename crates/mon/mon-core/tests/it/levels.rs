@@ -4,7 +4,7 @@ use ::levels::{Level, METADATA_KEY, StorageLevel};
 use cephx::env::testing::TestEnv;
 use messages::{MFormatLevel, MMonCommandAck};
 use mon_core::testing::{World, new_disk};
-use mon_core::{MemberNews, MonEvent, Role, SessionId};
+use mon_core::{MemberReport, MonEvent, Role, SessionId};
 use serde_json::{Value, json};
 use types::OsdId;
 
@@ -19,7 +19,7 @@ pub(crate) fn released() -> World {
 
 pub(crate) fn upgrade_monitor(w: &mut World) {
     let metadata = [(METADATA_KEY.to_owned(), NEWEST.to_string())].into();
-    w.event(MonEvent::News(MemberNews { name: "a".into(), metadata, ..MemberNews::default() }));
+    w.event(MonEvent::MemberReport(MemberReport { name: "a".into(), metadata, ..MemberReport::default() }));
 }
 
 /// Boots a new process of an OSD of ours, of this program or of a release that knows no levels.
@@ -89,8 +89,8 @@ fn finalizing_tells_the_osds_and_shuts_older_ones_out() {
     w.subscribe(osd, MFormatLevel::SUBSCRIPTION, 0);
     assert_eq!(status(&mut w)["in_use"], 1, "it does not rise by itself");
     assert_eq!([finalize(&mut w).0, finalize(&mut w).0], [0, 0]);
-    let told: Vec<u16> = w.take::<MFormatLevel>(osd).iter().map(|m| m.level).collect();
-    assert_eq!(told, [1, NEWEST]);
+    let received: Vec<u16> = w.take::<MFormatLevel>(osd).iter().map(|m| m.level).collect();
+    assert_eq!(received, [1, NEWEST]);
 
     let mut w = w.restarted();
     run(&mut w, json!({"prefix": "osd down", "ids": ["0"]}));

@@ -15,9 +15,9 @@ fn each_new_epoch_goes_to_one_of_the_osds_that_wait_for_nothing() {
     let (ret, text, _) = w.command(Role::Mon, r#"{"prefix":"osd down","ids":["2"]}"#);
     assert_eq!(ret, 0, "{text}");
     let newest = w.core.osdmap().epoch;
-    let told: Vec<MOsdMap> = sessions.iter().flat_map(|id| w.take::<MOsdMap>(*id)).collect();
-    assert_eq!(told.len(), 1);
-    assert!(told[0].incremental_maps.contains_key(&newest));
+    let received: Vec<MOsdMap> = sessions.iter().flat_map(|id| w.take::<MOsdMap>(*id)).collect();
+    assert_eq!(received.len(), 1);
+    assert!(received[0].incremental_maps.contains_key(&newest));
 }
 
 #[test]
@@ -28,14 +28,14 @@ fn a_client_that_asked_for_one_map_is_told_of_what_follows_soon() {
     // As the Objecter does when a session with an OSD breaks.
     let what = [("osdmap".to_owned(), SubItem { start: next, flags: 1 })].into();
     w.send(client, &MMonSubscribe { what, ..MMonSubscribe::default() });
-    let told = |w: &mut World, osd: u32| {
+    let received = |w: &mut World, osd: u32| {
         let (ret, text, _) = w.command(Role::Mon, &format!(r#"{{"prefix":"osd down","ids":["{osd}"]}}"#));
         assert_eq!(ret, 0, "{text}");
         let maps = w.take::<MOsdMap>(client);
         maps.iter().flat_map(|m| m.incremental_maps.keys().map(|e| u64::from(e.0))).collect::<Vec<_>>()
     };
-    assert_eq!(told(&mut w, 0), [next]);
-    assert_eq!(told(&mut w, 1), [next + 1], "the first map leads to osd.1, which is gone as well");
+    assert_eq!(received(&mut w, 0), [next]);
+    assert_eq!(received(&mut w, 1), [next + 1], "the first map leads to osd.1, which is gone as well");
     w.advance(20);
-    assert_eq!(told(&mut w, 2), [0; 0], "by now it has asked again, if it waits for anything");
+    assert_eq!(received(&mut w, 2), [0; 0], "by now it has asked again, if it waits for anything");
 }

@@ -1,9 +1,9 @@
 //! [`Model`]: a monitor with modelled OSDs, which backfill, merge and report, each when chance has it.
 
-use dice::Dice;
 use messages::{MOsdPgReadyToMerge, MPgStats, PaxosHeader};
 use mon_core::testing::{FSID, World};
 use mon_core::{Role, SessionId};
+use rng::Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::pgstat::{OsdStat, PgStat, StoreStatfs, pg_state};
@@ -15,7 +15,7 @@ pub const OBJECT_BYTES: u64 = 1 << 22;
 
 pub struct Model {
     pub world: World,
-    pub rng: Dice,
+    pub rng: Rng,
     /// Objects by pool, spread evenly over the hashes.
     pub objects: BTreeMap<PoolId, u64>,
     /// The chance of each backfill, report and merge in a round.
@@ -36,7 +36,7 @@ impl Model {
         let open = |osd| (world.boot(osd), world.open(Role::Mgr, &format!("osd.{osd}"), 7000, "allow *"));
         let sessions = (0..osds).map(open).collect();
         let (objects, holders) = Default::default();
-        Model { world, rng: Dice::new(seed), objects, percent: 100, sessions, holders, seq: 0 }
+        Model { world, rng: Rng::new(seed), objects, percent: 100, sessions, holders, seq: 0 }
     }
 
     pub fn try_run(&mut self, command: Value) -> (i32, String) {
@@ -155,7 +155,7 @@ impl Model {
     }
 
     /// The source's primary speaks, from the map of `epoch`.
-    pub fn say_ready(&mut self, pgid: PgId, epoch: Epoch, ready: bool) {
+    pub fn report_ready(&mut self, pgid: PgId, epoch: Epoch, ready: bool) {
         let primary = self.world.core.osdmap().acting_primary(pgid).expect("a primary");
         let paxos = PaxosHeader::new(epoch.0.into());
         let m = MOsdPgReadyToMerge {
@@ -195,7 +195,7 @@ impl Model {
             let pair = [source, target].map(|pg| self.stat(pg));
             assert!(pair.iter().all(|s| s.state & pg_state::REMAPPED == 0), "{source} merges while it moves");
             let ready = self.rng.percent(self.percent) && pair.iter().all(|s| s.state & pg_state::CLEAN != 0);
-            self.say_ready(source, self.world.core.osdmap().epoch, ready);
+            self.report_ready(source, self.world.core.osdmap().epoch, ready);
         }
     }
 

@@ -65,9 +65,9 @@ fn nothing_changes_before_the_upgrade_is_finalized() {
 fn a_merge_ends_when_its_primary_is_ready() {
     let (mut m, source) = merging();
     let epoch = m.world.core.osdmap().epoch;
-    m.say_ready(PgId { seed: 6, ..source }, epoch, true);
+    m.report_ready(PgId { seed: 6, ..source }, epoch, true);
     assert_eq!(m.world.core.osdmap().epoch, epoch, "that PG is not to merge");
-    m.say_ready(source, epoch, true);
+    m.report_ready(source, epoch, true);
     let p = m.pool("p");
     assert_eq!((p.pg_num, p.pg_num_pending, p.last_force_op_resend_prenautilus), (7, 7, epoch.next()));
     let meta = p.last_pg_merge_meta;
@@ -82,11 +82,11 @@ fn a_merge_is_called_off_if_its_interval_ended_and_begun_again_only_on_new_repor
     let replica = m.stat(source).acting[1].0 as usize;
     m.stop(replica);
     m.start(replica);
-    m.say_ready(source, epoch, true);
+    m.report_ready(source, epoch, true);
     m.world.advance(1);
     assert_eq!((m.pool("p").pg_num, m.pool("p").pending_merge()), (8, None));
     m.round();
-    m.say_ready(source, epoch, true);
+    m.report_ready(source, epoch, true);
     assert_eq!(m.pool("p").pg_num, 8, "that was said of the first attempt");
     m.settle("p");
 }
@@ -109,7 +109,7 @@ fn a_snapshot_that_only_the_target_had_purged_stays_in_the_queue() {
     };
     let (before, late) = (purged(&m), purged(&m));
     m.report(0, before);
-    m.say_ready(source, m.world.core.osdmap().epoch, true);
+    m.report_ready(source, m.world.core.osdmap().epoch, true);
     m.report(0, late);
     assert!(is_queued(&mut m));
     m.report(0, purged(&m));

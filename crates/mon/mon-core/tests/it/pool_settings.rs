@@ -134,14 +134,14 @@ fn each_pool_setting_does_what_the_manual_says() {
             }));
             let has_effect = behaviour(model) != untouched;
 
-            let seen = match (code, has_effect, answer.contains("ignore")) {
+            let output = match (code, has_effect, answer.contains("ignore")) {
                 (0, true, false) => Verdict::Works,
                 (0, false, true) => Verdict::Ignored,
                 (..0, false, _) => Verdict::Refused,
                 _ => panic!("{setting}, erasure {is_erasure}: effect {has_effect}, answer {code} {answer}"),
             };
             let expected = if setting == only_for_the_other_kind { Verdict::Refused } else { verdict };
-            assert_eq!(seen, expected, "{setting}, erasure {is_erasure}: {answer}");
+            assert_eq!(output, expected, "{setting}, erasure {is_erasure}: {answer}");
         }
     }
 }

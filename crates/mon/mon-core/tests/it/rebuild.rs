@@ -168,12 +168,12 @@ fn pgs_that_no_osd_has_are_created_but_not_when_some_osd_was_not_asked() {
     assert_eq!(r.to_create, [gone]);
     let mut new = World::open_disk(r.keys);
     let sessions: Vec<SessionId> = (0..3).map(|o| new.boot(o)).collect();
-    let told: BTreeSet<PgId> = sessions
+    let received: BTreeSet<PgId> = sessions
         .iter()
         .flat_map(|id| new.take::<MOsdPgCreate2>(*id))
         .flat_map(|m| m.pgs.keys().map(|p| p.pg).collect::<Vec<_>>())
         .collect();
-    assert_eq!(told, BTreeSet::from([gone]));
+    assert_eq!(received, BTreeSet::from([gone]));
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn maps_that_do_not_follow_each_other_make_no_store() {
     holed.incs.remove(2);
     assert!(matches!(refused(vec![holed]), RebuildError::Incremental { .. }));
     let whole = segment(&w.disk, 3);
-    assert!(matches!(refused(vec![whole.clone(), whole.clone()]), RebuildError::Order(_)));
+    assert!(matches!(refused(vec![whole.clone(), whole.clone()]), RebuildError::OutOfOrder(_)));
     let mut cut = whole;
     cut.incs[0].1 = cut.incs[0].1.slice(..20);
     assert!(matches!(refused(vec![cut]), RebuildError::Decode { .. }));

@@ -54,8 +54,8 @@ fn a_service_daemon_needs_no_rights_at_the_manager() {
     assert!(dump["epoch"].as_u64().unwrap() > before);
     let d = &dump["services"]["rbd-mirror"]["daemons"]["4117"];
     assert_eq!((&d["metadata"]["id"], &d["addr"]), (&"a".into(), &"127.0.0.1:9000/1".into()));
-    let told = json(&mut w, "service status");
-    assert_eq!(told["rbd-mirror"]["4117"]["status"]["json"], r#"{"1":{}}"#);
+    let received = json(&mut w, "service status");
+    assert_eq!(received["rbd-mirror"]["4117"]["status"]["json"], r#"{"1":{}}"#);
     assert_eq!(json(&mut w, "versions")["rbd-mirror"]["v"], 1);
 }
 

@@ -130,7 +130,11 @@ fn a_daemon_that_says_too_much_of_itself_is_not_listened_to() {
     w.send(id, &messages::MOsdBoot { superblock, metadata, ..Default::default() });
     assert!(!w.core.osdmap().exists(types::OsdId(1)));
     let metadata = [("hostname".to_owned(), long)].into();
-    w.event(MonEvent::News(mon_core::MemberNews { name: "a".into(), metadata, ..Default::default() }));
+    w.event(MonEvent::MemberReport(mon_core::MemberReport {
+        name: "a".into(),
+        metadata,
+        ..Default::default()
+    }));
     w.advance(5);
     assert!(w.disk.values().all(|v| v.len() < 1 << 20));
 }

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use messages::mgr::{MMgrCommand, MMgrCommandReply};
-use mgr_core::rbd::{Done, Job, JobId, Kept, Order, Seen};
+use mgr_core::rbd::{Done, ImageInfo, Job, JobId, PoolContents, WorkerRequest};
 use mgr_core::volumes::Report;
 use mon_core::testing::{FSID, World};
-use mon_core::{MemberNews, MonEffect, MonEvent, QuorumInfo, Role, SessionId, VOLUMES_WORKER, WORKER};
+use mon_core::{MemberReport, MonEffect, MonEvent, QuorumInfo, Role, SessionId, VOLUMES_WORKER, WORKER};
 use std::net::SocketAddr;
 use types::{AddrType, AddrVec, EntityAddr, Errno, MonState};
 
@@ -24,13 +24,13 @@ fn images() -> World {
 
 /// The job that was ordered last, taken away with all others.
 fn job(w: &mut World) -> (JobId, Job) {
-    match std::mem::take(&mut w.orders).pop() {
-        Some(Order::Begin(id, job)) => (id, job),
+    match std::mem::take(&mut w.worker_requests).pop() {
+        Some(WorkerRequest::Begin(id, job)) => (id, job),
         other => panic!("{other:?}"),
     }
 }
 
-fn ask(w: &mut World, id: SessionId, json: &str) {
+fn send(w: &mut World, id: SessionId, json: &str) {
     w.send(id, &MMgrCommand { fsid: FSID, cmd: vec![json.to_owned()], data: Bytes::new() });
 }
 const REMOVE: &str = r#"{"prefix":"rbd task add remove","image_spec":"p/i"}"#;
@@ -42,7 +42,7 @@ fn at(port: u16) -> AddrVec {
 #[test]
 fn a_command_is_answered_when_its_jobs_are_done() {
     let mut w = images();
-    w.orders.clear();
+    w.worker_requests.clear();
     w.advance(1);
     let (pool, read) = job(&mut w);
     assert!(matches!(read, Job::ReadPool(_)), "{read:?}");
@@ -50,11 +50,14 @@ fn a_command_is_answered_when_its_jobs_are_done() {
     let key = String::from_utf8_lossy(&key).into_owned();
     assert!(ret == 0 && key.contains("caps osd = \"profile rbd\""), "{key}");
     let csi = w.open(Role::Mgr, "client.csi", 9000, "profile rbd pool=p");
-    ask(&mut w, csi, REMOVE);
-    assert!(w.take::<MMgrCommandReply>(csi).is_empty() && w.orders.is_empty());
-    w.event(MonEvent::Worked(pool, Ok(Done::Pool(Kept::default()))));
-    let (look, _) = job(&mut w);
-    w.event(MonEvent::Worked(look, Ok(Done::Image(Seen { id: "1".into(), ..Seen::default() }))));
+    send(&mut w, csi, REMOVE);
+    assert!(w.take::<MMgrCommandReply>(csi).is_empty() && w.worker_requests.is_empty());
+    w.event(MonEvent::Worked(pool, Ok(Done::Pool(PoolContents::default()))));
+    let (stat_job, _) = job(&mut w);
+    w.event(MonEvent::Worked(
+        stat_job,
+        Ok(Done::Image(ImageInfo { id: "1".into(), ..ImageInfo::default() })),
+    ));
     let (keep, kept) = job(&mut w);
     assert!(matches!(kept, Job::Keep { .. }) && w.take::<MMgrCommandReply>(csi).is_empty());
     w.event(MonEvent::Worked(keep, Ok(Done::Nothing)));
@@ -63,11 +66,11 @@ fn a_command_is_answered_when_its_jobs_are_done() {
     assert!(matches!(job(&mut w).1, Job::Work { .. }));
     // A user with rights on another pool sees nothing of this.
     let other = w.open(Role::Mgr, "client.x", 9000, "profile rbd pool=q");
-    ask(&mut w, other, REMOVE);
+    send(&mut w, other, REMOVE);
     let answer = w.take::<MMgrCommandReply>(other).pop().expect("an answer");
     let why = "not authorized on pool=p, namespace=";
     assert_eq!((answer.r, answer.rs.as_str()), (Errno::EACCES.negated(), why));
-    ask(&mut w, other, r#"{"prefix":"rbd task list"}"#);
+    send(&mut w, other, r#"{"prefix":"rbd task list"}"#);
     assert_eq!(w.take::<MMgrCommandReply>(other)[0].data, "[]\n");
 }
 
@@ -76,9 +79,9 @@ fn who_waits_for_the_worker_when_the_manager_goes_must_ask_the_next_one() {
     let mut w = images();
     w.advance(1);
     let (pool, _) = job(&mut w);
-    w.event(MonEvent::Worked(pool, Ok(Done::Pool(Kept::default()))));
+    w.event(MonEvent::Worked(pool, Ok(Done::Pool(PoolContents::default()))));
     let csi = w.open(Role::Mgr, "client.csi", 9000, "allow *");
-    ask(&mut w, csi, REMOVE);
+    send(&mut w, csi, REMOVE);
     let follows = QuorumInfo {
         state: MonState::Peon,
         leader: Some("b".into()),
@@ -88,7 +91,7 @@ fn who_waits_for_the_worker_when_the_manager_goes_must_ask_the_next_one() {
     };
     let now = w.now();
     let effects = w.core.handle(now, MonEvent::Quorum(follows));
-    assert!(effects.iter().any(|e| matches!(e, MonEffect::Work(Order::Stop))));
+    assert!(effects.iter().any(|e| matches!(e, MonEffect::Work(WorkerRequest::Stop))));
     assert!(effects.iter().any(|e| matches!(e, MonEffect::Close(id) if *id == csi)));
 }
 
@@ -104,7 +107,11 @@ fn the_next_manager_shuts_the_worker_out() {
     );
     assert!(w.core.osdmap().blocklist.is_empty());
     // The same monitor after a restart is another manager.
-    w.event(MonEvent::News(MemberNews { name: "a".into(), mgr_addrs: at(6900), ..MemberNews::default() }));
+    w.event(MonEvent::MemberReport(MemberReport {
+        name: "a".into(),
+        mgr_addrs: at(6900),
+        ..MemberReport::default()
+    }));
     w.advance(1);
     assert!(w.core.osdmap().is_blocklisted(&at(0).0[0]));
     let (_, _, dump) = w.command(Role::Mon, r#"{"prefix":"mgr dump","format":"json"}"#);
@@ -123,19 +130,25 @@ fn volumes_have_a_worker_and_a_user_of_their_own_from_the_first_command_on() {
     }
     let user = format!(r#"{{"prefix":"auth get","entity":"{VOLUMES_WORKER}"}}"#);
     let manila = w.open(Role::Mgr, "client.manila", 9000, "allow module volumes rw");
-    ask(&mut w, manila, r#"{"prefix":"fs subvolume ls","vol_name":"none"}"#);
+    send(&mut w, manila, r#"{"prefix":"fs subvolume ls","vol_name":"none"}"#);
     assert_eq!(w.take::<MMgrCommandReply>(manila)[0].rs, "FS 'none' not found");
     assert_eq!(w.command(Role::Mon, &user).0, Errno::ENOENT.negated());
 
-    ask(&mut w, manila, r#"{"prefix":"fs subvolume ls","vol_name":"v"}"#);
-    let Some(Order::Volumes(order)) = w.orders.pop() else { panic!("no order: {:?}", w.orders) };
+    send(&mut w, manila, r#"{"prefix":"fs subvolume ls","vol_name":"v"}"#);
+    let Some(WorkerRequest::Volumes(request)) = w.worker_requests.pop() else {
+        panic!("no order: {:?}", w.worker_requests)
+    };
     assert_eq!(w.command(Role::Mon, &user).0, 0);
-    w.event(MonEvent::Volumes(Report::Answered(order.command.unwrap().token, command::text("[]"))));
+    w.event(MonEvent::Volumes(Report::Answered(request.command.unwrap().token, command::text("[]"))));
     assert_eq!(w.take::<MMgrCommandReply>(manila)[0].data, "[]");
 
     w.event(MonEvent::WorkerAt(at(1)));
     w.event(MonEvent::Volumes(Report::At(at(2))));
-    w.event(MonEvent::News(MemberNews { name: "a".into(), mgr_addrs: at(6900), ..MemberNews::default() }));
+    w.event(MonEvent::MemberReport(MemberReport {
+        name: "a".into(),
+        mgr_addrs: at(6900),
+        ..MemberReport::default()
+    }));
     w.advance(1);
     assert!([1, 2].iter().all(|port| w.core.osdmap().is_blocklisted(&at(*port).0[0])));
 }

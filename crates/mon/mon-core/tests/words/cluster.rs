@@ -8,11 +8,11 @@ use cephx::env::{Env, testing::TestEnv};
 use cephx::keyserver::EntityAuth;
 use cephx::proto::AuthName;
 use messages::{MMgrOpen, MOsdBoot, MPgStats};
-use mgr_core::rbd::{Done, Job, Kept};
-use mon_core::rights::Way;
+use mgr_core::rbd::{Done, Job, PoolContents};
+use mon_core::rights::Channel;
 
 use mon_core::testing::{FSID, World};
-use mon_core::{MemberNews, MkfsConfig, MonConfig, MonEvent, Role, SessionId, mkfs};
+use mon_core::{MemberReport, MkfsConfig, MonConfig, MonEvent, Role, SessionId, mkfs};
 use std::collections::BTreeMap;
 use types::features::SUPPORTED;
 use types::monmap::MonMap;
@@ -78,15 +78,19 @@ impl Cluster {
         let disk = mkfs(&MkfsConfig { monmap, fsid: FSID, keyring, options: options.clone() }, &env)
             .expect("a new store");
         let mut world = World::open_as(disk, options);
-        let said = [
+        let output = [
             ("hostname", "host"),
             ("ceph_version", VERSION),
             ("ceph_version_short", "16.2.15"),
             ("ceph_release", "pacific"),
         ];
         world.worker = Some(empty_pools);
-        let metadata = said.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
-        world.event(MonEvent::News(MemberNews { name: "a".to_owned(), metadata, ..MemberNews::default() }));
+        let metadata = output.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        world.event(MonEvent::MemberReport(MemberReport {
+            name: "a".to_owned(),
+            metadata,
+            ..MemberReport::default()
+        }));
         Cluster { world, managed: BTreeMap::new(), reports: 0 }
     }
 
@@ -130,7 +134,7 @@ impl Cluster {
             compat_features: OsdSuperblock::pacific_features(),
             ..OsdSuperblock::default()
         };
-        let said = [
+        let output = [
             ("hostname", "host"),
             ("ceph_version", VERSION),
             ("ceph_version_short", "16.2.15"),
@@ -144,17 +148,17 @@ impl Cluster {
                 cluster_addrs: addresses(port + 2, port + 3, 100),
                 hb_back_addrs: addresses(port + 4, port + 5, 100),
                 hb_front_addrs: addresses(port + 6, port + 7, 100),
-                metadata: said.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
+                metadata: output.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
                 osd_features: SUPPORTED,
                 ..MOsdBoot::default()
             },
         );
         self.world.event(MonEvent::Closed(id));
-        let place = format!(
+        let location = format!(
             r#"{{"prefix":"osd crush create-or-move","id":{0},"weight":1.0,"args":["host=h{0}","root=default"]}}"#,
             osd.0
         );
-        self.must(&place);
+        self.must(&location);
         assert!(self.world.core.osdmap().is_up(osd), "osd.{} does not come up", osd.0);
         if let Some(old) = self.managed.remove(&osd) {
             self.world.event(MonEvent::Closed(old));
@@ -237,12 +241,12 @@ impl Cluster {
     }
 
     /// Asks.
-    pub fn ask(&mut self, request: &Request, command: &str) -> Answer {
+    pub fn send(&mut self, request: &Request, command: &str) -> Answer {
         let input = Bytes::from(request.input.clone());
         let (ret, outs, out) = match request.to {
             To::Mon => self.world.command_with(Role::Mon, command, input),
             To::Mgr => self.world.command_with(Role::Mgr, command, input),
-            To::Tell => self.world.command_as(Role::Mon, Way::Tell, "client.admin", "allow *", command),
+            To::Tell => self.world.command_as(Role::Mon, Channel::Tell, "client.admin", "allow *", command),
         };
         Answer { ret, outs, out }
     }
@@ -251,10 +255,10 @@ impl Cluster {
 /// The manager's worker finds no images, and keeps what it is given.
 fn empty_pools(job: &Job) -> Result<Done, Errno> {
     match job {
-        Job::ReadPool(_) => Ok(Done::Pool(Kept::default())),
+        Job::ReadPool(_) => Ok(Done::Pool(PoolContents::default())),
         Job::Keep { .. } | Job::Purge(_) | Job::MirrorSnapshot(..) => Ok(Done::Nothing),
         Job::Names(_) => Ok(Done::Names(BTreeMap::new())),
-        Job::LookAt(..) | Job::LookInTrash(..) | Job::Work { .. } => Err(Errno::ENOENT),
+        Job::StatImage(..) | Job::FindInTrash(..) | Job::Work { .. } => Err(Errno::ENOENT),
     }
 }
 

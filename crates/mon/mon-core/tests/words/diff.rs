@@ -58,7 +58,7 @@ fn long_differences_are_summed_up() {
 }
 
 #[test]
-fn only_what_differs_is_said() {
+fn only_differences_are_shown() {
     let lines = |s: &str| s.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(diff(&lines("a b c d e"), &lines("a x c e f")), ["-b", "+x", "-d", "+f"]);
     assert_eq!(diff(&lines("a"), &lines("a")), Vec::<String>::new());

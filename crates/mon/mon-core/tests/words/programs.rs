@@ -1,9 +1,9 @@
 //! Words that programs look for in the answers of stock Ceph: `golden/words.tsv` says which, and here our
 //! monitor says them.
 
-use mon_core::rights::Way;
+use mon_core::rights::Channel;
 use mon_core::testing::World;
-use mon_core::{MemberNews, MonEvent, Role};
+use mon_core::{MemberReport, MonEvent, Role};
 use serde_json::Value;
 use types::osdstat::OsdStat;
 use types::{Errno, OsdId};
@@ -66,9 +66,9 @@ fn cluster() -> World {
     for osd in 0..3 {
         let host = format!("h{osd}");
         let version = "ceph version 16.2.15 (loligo)";
-        let said =
+        let output =
             [("hostname", host.as_str()), ("ceph_version", version), ("ceph_version_short", "16.2.15")];
-        let id = w.boot_with(osd, &said);
+        let id = w.boot_with(osd, &output);
         w.event(MonEvent::Closed(id));
         let id = w.open(Role::Mgr, &format!("osd.{osd}"), 7100 + osd as u16, "allow *");
         let osd_stat = OsdStat { num_osds: 1, ..OsdStat::default() };
@@ -85,7 +85,11 @@ fn cluster() -> World {
     }
     let metadata = [("hostname", "h0"), ("ceph_version", "ceph version 16.2.15 (loligo)")];
     let metadata = metadata.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
-    w.event(MonEvent::News(MemberNews { name: "a".to_owned(), metadata, ..MemberNews::default() }));
+    w.event(MonEvent::MemberReport(MemberReport {
+        name: "a".to_owned(),
+        metadata,
+        ..MemberReport::default()
+    }));
     w
 }
 
@@ -93,7 +97,7 @@ fn cluster() -> World {
 fn what_programs_look_for_is_there() {
     let mut w = cluster();
     let mut wrong = Vec::new();
-    let mut asked = 0;
+    let mut count = 0;
     for row in WORDS.lines().filter(|l| !l.starts_with('#')) {
         let mut columns = row.split('\t');
         let mut next = || columns.next().unwrap_or_else(|| panic!("a column is missing: {row}"));
@@ -101,7 +105,7 @@ fn what_programs_look_for_is_there() {
         let role = if to == "mgr" { Role::Mgr } else { Role::Mon };
         let (ret, outs, out) = w.command(role, request);
         let out = String::from_utf8_lossy(&out);
-        asked += 1;
+        count += 1;
         if code != "*" && code != ret.to_string() {
             wrong.push(format!("{who}: {request} answers {ret}, not {code}: {outs}"));
         }
@@ -109,7 +113,7 @@ fn what_programs_look_for_is_there() {
         let short: String = out.chars().take(300).collect();
         wrong.extend(lacks.map(|want| format!("{who}: {request} lacks: {want}\n  says: {outs}\n  {short}")));
     }
-    assert!(asked > 50, "only {asked} rows");
+    assert!(count > 50, "only {count} rows");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -120,10 +124,10 @@ fn work_that_the_manager_does_not_do_is_refused_so_that_clients_do_it() {
     let commands = [r#"{"prefix":"rbd mirror snapshot schedule dump"}"#];
     for c in commands {
         let (ret, outs, out) = w.command(Role::Mgr, c);
-        let said = (ret, outs.starts_with("No handler found for 'rbd "), out.is_empty());
-        assert_eq!(said, (Errno::EINVAL.negated(), true, true), "{c}: {outs}");
+        let output = (ret, outs.starts_with("No handler found for 'rbd "), out.is_empty());
+        assert_eq!(output, (Errno::EINVAL.negated(), true, true), "{c}: {outs}");
         // A user without rights at the manager learns nothing of its commands.
-        let (ret, outs, _) = w.command_as(Role::Mgr, Way::Service, "client.csi", "", c);
+        let (ret, outs, _) = w.command_as(Role::Mgr, Channel::Service, "client.csi", "", c);
         assert_eq!((ret, outs.starts_with("access denied:")), (Errno::EACCES.negated(), true), "{c}: {outs}");
         let (ret, outs, _) = w.command(Role::Mon, c);
         assert_eq!((ret, outs.as_str()), (Errno::EINVAL.negated(), "command not known"), "{c}");

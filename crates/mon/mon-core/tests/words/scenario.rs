@@ -55,14 +55,14 @@ impl Request {
 pub enum Step {
     Remark,
     Do(String),
-    Ask(Request),
+    Request(Request),
 }
 
 /// A step with the lines that say it, and those of the answer.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub step: Step,
-    pub said: Vec<String>,
+    pub lines: Vec<String>,
     pub answer: Vec<String>,
 }
 
@@ -78,7 +78,7 @@ impl File {
     }
     /// As text.
     pub fn text(&self) -> String {
-        let lines = self.entries.iter().flat_map(|e| e.said.iter().chain(&e.answer));
+        let lines = self.entries.iter().flat_map(|e| e.lines.iter().chain(&e.answer));
         lines.fold(String::new(), |text, line| text + line + "\n")
     }
 }
@@ -109,27 +109,27 @@ fn read(path: &Path) -> Vec<Entry> {
                     "tell" => To::Tell,
                     _ => panic!("nobody is called {to}: {line}"),
                 };
-                Step::Ask(Request { to, all_formats, command: command.to_owned(), input: String::new() })
+                Step::Request(Request { to, all_formats, command: command.to_owned(), input: String::new() })
             }
             Some(("!", what)) => Step::Do(what.to_owned()),
             _ if line.is_empty() || line.starts_with('#') => Step::Remark,
             _ => {
                 let entry = entries.last_mut().expect("a request before its answer");
                 match (&mut entry.step, line.get(..3)) {
-                    (Step::Ask(r), Some(mark @ ("<| " | "<. "))) => {
+                    (Step::Request(r), Some(mark @ ("<| " | "<. "))) => {
                         r.input.push_str(&line[3..]);
                         if mark == "<| " {
                             r.input.push('\n');
                         }
-                        entry.said.push(line.to_owned());
+                        entry.lines.push(line.to_owned());
                     }
-                    (Step::Ask(_), _) => entry.answer.push(line.to_owned()),
+                    (Step::Request(_), _) => entry.answer.push(line.to_owned()),
                     _ => panic!("{}: an answer without a request: {line}", path.display()),
                 }
                 continue;
             }
         };
-        entries.push(Entry { step, said: vec![line.to_owned()], answer: Vec::new() });
+        entries.push(Entry { step, lines: vec![line.to_owned()], answer: Vec::new() });
     }
     entries
 }
@@ -151,19 +151,21 @@ pub fn show(formats: &[&str], answers: &[Answer]) -> Vec<String> {
     };
     let mut lines = Vec::new();
     for (format, answer) in formats.iter().zip(answers) {
-        let (said, out) = (head(answer), text(answer));
+        let (output, out) = (head(answer), text(answer));
         let (plain, pretty) = (&answers[0], answers.get(1).unwrap_or(&answers[0]));
-        if !format.is_empty() && (head(plain) == said && text(plain) == out) {
+        if !format.is_empty() && (head(plain) == output && text(plain) == out) {
             lines.push(format!("={format} as plain"));
             continue;
         }
-        if *format == "json" && head(pretty) == said && one_line(&text(pretty)) == out.trim_end_matches('\n')
+        if *format == "json"
+            && head(pretty) == output
+            && one_line(&text(pretty)) == out.trim_end_matches('\n')
         {
             let end = if out.ends_with('\n') { " and a newline" } else { "" };
-            lines.push(format!("=json {said} in one line{end}"));
+            lines.push(format!("=json {output} in one line{end}"));
             continue;
         }
-        lines.push(format!("={format} {said}"));
+        lines.push(format!("={format} {output}"));
         let mut rest = out.as_str();
         while let Some((line, more)) = rest.split_once('\n') {
             lines.push(if line.is_empty() { "|".to_owned() } else { format!("| {line}") });

@@ -67,7 +67,7 @@ fn take_answers(files: &mut [File], heard: &str) {
         let file = files.iter_mut().find(|f| v["file"] == f.name()).expect("a file that was asked");
         let mut answers = v["answers"].as_array().expect("answers").iter();
         for entry in &mut file.entries {
-            let Step::Ask(request) = &entry.step else { continue };
+            let Step::Request(request) = &entry.step else { continue };
             let heard = answers.next().and_then(|a| a.as_array()).expect("an answer for each request");
             let answers: Vec<Answer> = heard.iter().map(answer).collect();
             entry.answer = show(request.formats(), &answers);
@@ -99,7 +99,7 @@ fn every_command_answers_as_stock_does() {
     for file in &files {
         for entry in &file.entries {
             let request = match &entry.step {
-                Step::Ask(request) => request,
+                Step::Request(request) => request,
                 Step::Do(what) => {
                     cluster.step(what);
                     continue;
@@ -107,13 +107,13 @@ fn every_command_answers_as_stock_does() {
                 Step::Remark => continue,
             };
             let answers: Vec<Answer> =
-                request.formats().iter().map(|f| cluster.ask(request, &request.command_in(f))).collect();
+                request.formats().iter().map(|f| cluster.send(request, &request.command_in(f))).collect();
             let lines = short(diff(&entry.answer, &show(request.formats(), &answers)));
-            let asked = format!("{} {}", file.name(), entry.said[0]);
-            let n = times.entry(asked.clone()).or_default();
+            let commands = format!("{} {}", file.name(), entry.lines[0]);
+            let n = times.entry(commands.clone()).or_default();
             *n += 1;
             if !lines.is_empty() {
-                differences.push((format!("@{n} {asked}"), lines));
+                differences.push((format!("@{n} {commands}"), lines));
             }
         }
     }
@@ -152,15 +152,17 @@ fn every_command_answers_as_stock_does() {
 }
 
 #[test]
-fn every_command_is_asked() {
+fn every_command_is_covered() {
     let files = files();
-    let asked: BTreeSet<String> = files
+    let commands: BTreeSet<String> = files
         .iter()
         .flat_map(|f| &f.entries)
         .filter_map(|e| match &e.step {
-            Step::Ask(r) => serde_json::from_str::<serde_json::Value>(&r.command).expect("JSON")["prefix"]
-                .as_str()
-                .map(str::to_owned),
+            Step::Request(r) => {
+                serde_json::from_str::<serde_json::Value>(&r.command).expect("JSON")["prefix"]
+                    .as_str()
+                    .map(str::to_owned)
+            }
             _ => None,
         })
         .collect();
@@ -174,6 +176,6 @@ fn every_command_is_asked() {
     let of_stock = of_stock.filter(|p| !p.ends_with("-life-expectancy") && *p != "config-key swap");
     // These need mirrored pools: `tests/clients/rbd/failover.sh` runs them.
     let of_stock = of_stock.filter(|p| !p.starts_with("rbd mirror snapshot schedule "));
-    let missing: Vec<&str> = of_stock.filter(|p| !asked.contains(*p)).collect();
+    let missing: Vec<&str> = of_stock.filter(|p| !commands.contains(*p)).collect();
     assert!(missing.is_empty(), "no file of golden/words asks {missing:?}");
 }

@@ -22,14 +22,14 @@ impl MonAuthDb for Db {
     }
     fn new_global_id(&self) -> Option<u64> {
         let shell = self.0.upgrade()?;
-        let id = shell.ensemble.machine_mut().new_global_id();
-        if id.is_none() && !shell.asks_for_ids.replace(true) {
+        let id = shell.raft_group.machine_mut().new_global_id();
+        if id.is_none() && !shell.needs_global_ids.replace(true) {
             // The messenger is in the middle of the login that wants one: what asking sends has to wait until
             // it is not.
             let shell = self.0.clone();
             tokio::task::spawn_local(async move {
                 if let Some(shell) = shell.upgrade() {
-                    shell.asks_for_ids.set(false);
+                    shell.needs_global_ids.set(false);
                     shell.event(MonEvent::NeedGlobalIds);
                 }
             });

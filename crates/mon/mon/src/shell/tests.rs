@@ -2,9 +2,9 @@
 
 use super::*;
 use cephx::env::testing::TestEnv;
-use ensemble::store;
-use mon_core::{MemberNews, MonConfig, Proposal, QuorumInfo};
+use mon_core::{MemberReport, MonConfig, Proposal, QuorumInfo};
 use msgr::auth::{METHOD_CEPHX, ServerStep};
+use raft_group::store;
 use replica::MemberConfig;
 use types::MonState;
 
@@ -27,9 +27,9 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
         cluster: core.fsid(),
         addrs: AddrVec::default(),
         may_found: false,
-        quorum: ensemble::quorum_config(1),
+        quorum: raft_group::quorum_config(1),
     };
-    let ensemble = Ensemble::new(member, core, db, &opened.loaded).unwrap();
+    let raft_group = RaftGroup::new(member, core, db, &opened.loaded).unwrap();
     let info = QuorumInfo {
         state: MonState::Peon,
         leader: Some("b".into()),
@@ -37,22 +37,22 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
         election_epoch: 8,
         ..QuorumInfo::default()
     };
-    let shell = Shell::new(ensemble, env, AuthConfig::default(), mpsc::unbounded_channel().0);
-    shell.ensemble.set_members(vec![("b".to_owned(), AddrVec::default())]);
-    shell.ensemble.set_info(info);
-    shell.ensemble.event(Event::Readable(true));
-    shell.ensemble.forget_waiting();
+    let shell = Shell::new(raft_group, env, AuthConfig::default(), mpsc::unbounded_channel().0);
+    shell.raft_group.set_members(vec![("b".to_owned(), AddrVec::default())]);
+    shell.raft_group.set_info(info);
+    shell.raft_group.event(Event::Readable(true));
+    shell.raft_group.forget_waiting();
     shell
 }
 
 /// The questions for ids that the leader was asked: for which life of this monitor.
 fn questions(shell: &Shell) -> Vec<u64> {
-    let life = |m: Message| m.decode::<MemberNews>().ok()?.wants_global_ids;
-    shell.ensemble.waiting_for("b").into_iter().filter_map(life).collect()
+    let incarnation = |m: Message| m.decode::<MemberReport>().ok()?.wants_global_ids;
+    shell.raft_group.waiting_for("b").into_iter().filter_map(incarnation).collect()
 }
 
 /// How often it was asked.
-fn asked(shell: &Shell) -> usize {
+fn request_count(shell: &Shell) -> usize {
     questions(shell).len()
 }
 
@@ -75,29 +75,32 @@ fn a_follower_without_global_ids_asks_once_and_after_the_login() {
         }
         // Here the messenger, which asked, is in the middle of a login: nothing may be sent, so nothing may
         // be handled.
-        assert_eq!((asked(&shell), shell.ensemble.is_settled()), (0, true));
+        assert_eq!((request_count(&shell), shell.raft_group.is_settled()), (0, true));
         turn().await;
-        assert_eq!(asked(&shell), 1, "ten thousand logins, one question");
+        assert_eq!(request_count(&shell), 1, "ten thousand logins, one question");
 
         // The answer may be lost: the next login asks again.
         assert_eq!(db.new_global_id(), None);
         turn().await;
-        assert_eq!((asked(&shell), shell.ensemble.is_settled()), (2, true));
+        assert_eq!((request_count(&shell), shell.raft_group.is_settled()), (2, true));
 
-        let range = |first: u64, life: u64| {
+        let range = |first: u64, incarnation: u64| {
             let mut p = Proposal { version: shell.core().version() + 1, batch: Default::default() };
-            p.batch.put("auth/gid_range/a", denc::to_bytes(&((first, first + 2), life), denc::Features::ALL));
+            p.batch.put(
+                "auth/gid_range/a",
+                denc::to_bytes(&((first, first + 2), incarnation), denc::Features::ALL),
+            );
             p.batch.put("paxos/version", denc::to_bytes(&p.version, denc::Features::ALL));
-            shell.ensemble.event(Event::Committed(p));
+            shell.raft_group.event(Event::Committed(p));
         };
-        let life = questions(&shell)[0];
+        let incarnation = questions(&shell)[0];
         // What a monitor of this name was given in another life, it may have used; it comes again after a
         // crash before it was applied on disk.
-        range(5000, life ^ 1);
+        range(5000, incarnation ^ 1);
         assert_eq!(db.new_global_id(), None);
-        range(9000, life);
+        range(9000, incarnation);
         assert_eq!([(); 3].map(|()| db.new_global_id()), [Some(9001), Some(9002), None]);
-        shell.ensemble.close();
+        shell.raft_group.close();
     });
 }
 
@@ -120,9 +123,9 @@ fn a_follower_that_is_behind_refuses_no_login() {
     };
     assert_eq!(unknown_user(), Errno::EACCES.negated());
     // Its log has an entry that it has not applied: perhaps this very user.
-    side.shell.ensemble.event(Event::Readable(false));
+    side.shell.raft_group.event(Event::Readable(false));
     assert_eq!(unknown_user(), Errno::EAGAIN.negated());
-    side.shell.ensemble.event(Event::Readable(true));
+    side.shell.raft_group.event(Event::Readable(true));
     assert_eq!(unknown_user(), Errno::EACCES.negated());
-    side.shell.ensemble.close();
+    side.shell.raft_group.close();
 }

@@ -17,8 +17,8 @@ mod store;
 use crate::expiry::{expired_backups, is_obsolete_snapshot};
 use backup_core::restore::{Outcome, Step};
 use backup_core::{BlobKind, CHUNK_BYTES, Index, Node, chunks, prune, swap};
-use dice::Dice;
 use rbd::{Image, Pool};
+use rng::Rng;
 use schedule::{Retention, TimeZone};
 use std::collections::BTreeMap;
 use store::{Backup, SavedDisk, Store, blob_id};
@@ -45,7 +45,7 @@ enum Bug {
     /// A restore swaps its drafts in although one could not be filled.
     SwapAfterFailure,
     /// A draft whose swap was broken off is taken for garbage.
-    DiscardLiveDraft,
+    DiscardLiveStaging,
 }
 
 /// Why a job has ended early.
@@ -57,7 +57,7 @@ enum Stop {
 }
 
 struct World {
-    dice: Dice,
+    rng: Rng,
     bug: Option<Bug>,
     /// The chance in a thousand that a request of the present job meets a fault.
     fault_rate: u64,
@@ -81,7 +81,7 @@ impl World {
             allowed.insert(name, vec![Content::default()]);
         }
         World {
-            dice: Dice::new(seed),
+            rng: Rng::new(seed),
             bug,
             fault_rate: 0,
             store: Store::default(),
@@ -91,9 +91,9 @@ impl World {
         }
     }
 
-    fn require(&mut self, holds: bool, promise: &str) {
+    fn require(&mut self, holds: bool, invariant: &str) {
         if !holds {
-            self.violation.get_or_insert(promise.to_owned());
+            self.violation.get_or_insert(invariant.to_owned());
         }
     }
 
@@ -111,8 +111,8 @@ impl World {
     /// Comes before each request to the store or to RBD.
     fn request(&mut self) -> Result<(), Stop> {
         self.check_disks();
-        if self.dice.chance(self.fault_rate) {
-            return Err(*self.dice.pick(&[Stop::Failed, Stop::Killed]));
+        if self.rng.chance(self.fault_rate) {
+            return Err(*self.rng.pick(&[Stop::Failed, Stop::Killed]));
         }
         Ok(())
     }
@@ -127,9 +127,9 @@ impl World {
     }
 
     fn guest_writes(&mut self) {
-        let name = disk_name(self.dice.index(SERVERS), self.dice.index(DISKS));
+        let name = disk_name(self.rng.index(SERVERS), self.rng.index(DISKS));
         let Some(image) = self.pool.open_mut(&name) else { return };
-        image.content[self.dice.index(CHUNKS)] = self.dice.below(12) as u8;
+        image.content[self.rng.index(CHUNKS)] = self.rng.below(12) as u8;
         self.allowed.insert(name, vec![image.content]);
     }
 
@@ -159,7 +159,7 @@ impl World {
         for (chunk, known) in content.into_iter().zip(known) {
             if known.is_none() && index.find(BlobKind::Data, blob_id(chunk)).is_none() {
                 self.request()?;
-                index.add(self.store.put_pack(chunk, self.dice.roll()));
+                index.add(self.store.put_pack(chunk, self.rng.next_u64()));
             }
             ids.push(known.unwrap_or(blob_id(chunk)));
         }
@@ -242,41 +242,41 @@ impl World {
         Ok(())
     }
 
-    fn swap_names(&mut self, name: &str, draft: &str, draft_id: &str) -> Result<(), Stop> {
+    fn swap_names(&mut self, name: &str, staging: &str, staging_id: &str) -> Result<(), Stop> {
         loop {
             self.request()?;
-            match swap::next_step(&self.pool.observe(name, draft), draft_id) {
+            match swap::next_step(&self.pool.observe(name, staging), staging_id) {
                 swap::Step::Done => return Ok(()),
-                swap::Step::DraftIsGone => return Err(Stop::Failed),
-                step => self.pool.apply(step, name, draft, draft_id),
+                swap::Step::StagingIsGone => return Err(Stop::Failed),
+                step => self.pool.apply(step, name, staging, staging_id),
             }
         }
     }
 
-    fn clear_drafts(&mut self, name: &str) -> Result<(), Stop> {
-        for (draft, id) in self.pool.drafts_of(name) {
-            if swap::is_live(&self.pool.look_up(name), &id) && self.bug != Some(Bug::DiscardLiveDraft) {
-                self.swap_names(name, &draft, &id)?;
+    fn clear_staging_images(&mut self, name: &str) -> Result<(), Stop> {
+        for (staging, id) in self.pool.staging_images_of(name) {
+            if swap::is_live(&self.pool.look_up(name), &id) && self.bug != Some(Bug::DiscardLiveStaging) {
+                self.swap_names(name, &staging, &id)?;
             } else {
                 self.request()?;
-                self.pool.remove(&draft);
+                self.pool.remove(&staging);
             }
         }
         Ok(())
     }
 
-    fn fill(&mut self, saved: &Node, draft: &str, index: &Index) -> Result<(), Stop> {
-        self.clear_drafts(&saved.name)?;
+    fn fill(&mut self, saved: &Node, staging: &str, index: &Index) -> Result<(), Stop> {
+        self.clear_staging_images(&saved.name)?;
         self.request()?;
-        self.pool.create(draft);
+        self.pool.create(staging);
 
         for (n, id) in saved.content.iter().enumerate() {
             self.request()?;
-            if self.dice.chance(self.fault_rate) {
-                self.store.damage(&mut self.dice);
+            if self.rng.chance(self.fault_rate) {
+                self.store.damage(&mut self.rng);
             }
             let chunk = self.store.read(index, *id).ok_or(Stop::Failed)?;
-            self.pool.open_mut(draft).ok_or(Stop::Failed)?.content[n] = chunk;
+            self.pool.open_mut(staging).ok_or(Stop::Failed)?.content[n] = chunk;
             if self.bug == Some(Bug::OverwriteBeforeWhole) {
                 self.pool.open_mut(&saved.name).ok_or(Stop::Failed)?.content[n] = chunk;
             }
@@ -284,30 +284,30 @@ impl World {
         Ok(())
     }
 
-    fn swap_all(&mut self, backup: &Backup, drafts: &[String]) -> Result<(), Stop> {
-        for (disk, draft) in backup.disks.iter().zip(drafts) {
+    fn swap_all(&mut self, backup: &Backup, staging_images: &[String]) -> Result<(), Stop> {
+        for (disk, staging) in backup.disks.iter().zip(staging_images) {
             self.allowed.entry(disk.node.name.clone()).or_default().push(disk.content);
-            let draft_id = self.pool.look_up(draft).listed.ok_or(Stop::Failed)?;
-            self.swap_names(&disk.node.name, draft, &draft_id)?;
+            let staging_id = self.pool.look_up(staging).listed.ok_or(Stop::Failed)?;
+            self.swap_names(&disk.node.name, staging, &staging_id)?;
         }
         Ok(())
     }
 
     fn restore(&mut self, backup: &Backup) -> Result<(), Stop> {
         let index = self.load_index()?;
-        let number = self.dice.roll() as u32;
-        let drafts: Vec<String> =
-            backup.disks.iter().map(|disk| swap::draft_name(&disk.node.name, number)).collect();
+        let number = self.rng.next_u64() as u32;
+        let staging_images: Vec<String> =
+            backup.disks.iter().map(|disk| swap::staging_name(&disk.node.name, number)).collect();
 
         let mut result = Ok(());
         let mut next = Some(Step::FIRST);
         while let Some(step) = next {
             let done = match step {
-                Step::Fill(n) => self.fill(&backup.disks[n].node, &drafts[n], &index),
-                Step::Swap => self.swap_all(backup, &drafts),
-                Step::Discard => {
-                    drafts.iter().try_for_each(|draft| self.request().map(|()| self.pool.remove(draft)))
-                }
+                Step::Fill(n) => self.fill(&backup.disks[n].node, &staging_images[n], &index),
+                Step::Swap => self.swap_all(backup, &staging_images),
+                Step::Discard => staging_images
+                    .iter()
+                    .try_for_each(|staging| self.request().map(|()| self.pool.remove(staging))),
             };
             let outcome = match (done, step) {
                 (Err(Stop::Killed), _) => return done,
@@ -326,7 +326,7 @@ impl World {
         if self.store.backups.is_empty() {
             return;
         }
-        let backup = self.dice.pick(&self.store.backups).clone();
+        let backup = self.rng.pick(&self.store.backups).clone();
         let must_succeed = self.fault_rate == 0 && self.store.is_whole(&backup);
         let names = || backup.disks.iter().map(|disk| &disk.node.name);
         let formers: Vec<String> = names().filter_map(|name| self.pool.look_up(name).opens).collect();
@@ -341,7 +341,7 @@ impl World {
             let content = self.pool.open(name).map(|image| image.content);
             if is_restored {
                 self.require(content == Some(disk.content), "a restore has succeeded with other bytes");
-                self.require(self.pool.drafts_of(name).is_empty(), "a restore has left a draft");
+                self.require(self.pool.staging_images_of(name).is_empty(), "a restore has left a draft");
             }
             self.allowed.insert(name.clone(), Vec::from_iter(content));
         }
@@ -352,11 +352,11 @@ impl World {
 fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
     let mut world = World::new(seed, bug);
     for time in 0..ROUNDS {
-        world.fault_rate = *world.dice.pick(&[0, 20, 60]);
-        match world.dice.below(8) {
+        world.fault_rate = *world.rng.pick(&[0, 20, 60]);
+        match world.rng.below(8) {
             0..3 => world.guest_writes(),
             3..5 => _ = world.run_schedule(time),
-            5 => world.store.damage(&mut world.dice),
+            5 => world.store.damage(&mut world.rng),
             _ => world.restore_any(),
         }
         if let Some(violation) = world.violation {
@@ -373,14 +373,14 @@ fn no_fault_loses_a_disk_or_passes_for_a_backup() {
 
 #[test]
 fn each_planted_bug_is_found() {
-    for (bug, promise) in [
+    for (bug, invariant) in [
         (Bug::TrustIndex, "cannot be restored"),
         (Bug::TrustParent, "cannot be restored"),
         (Bug::OverwriteBeforeWhole, "neither as it was"),
         (Bug::SwapAfterFailure, "neither as it was"),
-        (Bug::DiscardLiveDraft, "neither as it was"),
+        (Bug::DiscardLiveStaging, "neither as it was"),
     ] {
         let mut violations = (0..SEEDS).filter_map(|seed| violation(seed, Some(bug)));
-        assert!(violations.any(|violation| violation.contains(promise)), "{bug:?}");
+        assert!(violations.any(|violation| violation.contains(invariant)), "{bug:?}");
     }
 }

@@ -60,29 +60,30 @@ impl Pool {
     }
 
     /// The names and ids of an image's drafts.
-    pub fn drafts_of(&self, name: &str) -> Vec<(String, String)> {
-        let drafts = self.directory.iter().filter(|(draft, _)| swap::target_of(draft) == Some(name));
-        drafts.map(|(draft, id)| (draft.clone(), id.clone())).collect()
+    pub fn staging_images_of(&self, name: &str) -> Vec<(String, String)> {
+        let staging_images =
+            self.directory.iter().filter(|(staging, _)| swap::target_of(staging) == Some(name));
+        staging_images.map(|(staging, id)| (staging.clone(), id.clone())).collect()
     }
 
-    pub fn observe(&self, name: &str, draft: &str) -> Observed {
+    pub fn observe(&self, name: &str, staging: &str) -> Observed {
         let target = self.look_up(name);
         let is_trashed = target.listed.as_ref().is_some_and(|id| self.is_trashed(id));
-        Observed { target, draft: self.look_up(draft), is_trashed }
+        Observed { target, staging: self.look_up(staging), is_trashed }
     }
 
     /// Panics where an OSD would refuse the change.
-    pub fn apply(&mut self, step: Step, name: &str, draft: &str, draft_id: &str) {
+    pub fn apply(&mut self, step: Step, name: &str, staging: &str, staging_id: &str) {
         match step {
-            Step::HideDraft => assert!(self.id_objects.remove(draft).is_some()),
-            Step::Redirect => drop(self.id_objects.insert(name.to_owned(), draft_id.to_owned())),
+            Step::HideStaging => assert!(self.id_objects.remove(staging).is_some()),
+            Step::Redirect => drop(self.id_objects.insert(name.to_owned(), staging_id.to_owned())),
             Step::Trash(id) => assert!(self.trash.insert(id)),
             Step::Unlist(id) => assert_eq!(self.directory.remove(name), Some(id)),
             Step::Rename => {
-                assert_eq!(self.directory.remove(draft).as_deref(), Some(draft_id));
-                assert_eq!(self.directory.insert(name.to_owned(), draft_id.to_owned()), None);
+                assert_eq!(self.directory.remove(staging).as_deref(), Some(staging_id));
+                assert_eq!(self.directory.insert(name.to_owned(), staging_id.to_owned()), None);
             }
-            Step::Done | Step::DraftIsGone => {}
+            Step::Done | Step::StagingIsGone => {}
         }
     }
 }

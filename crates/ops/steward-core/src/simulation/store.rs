@@ -1,7 +1,7 @@
 //! A model of a store: packs of one chunk each, index files and backups.
 
 use backup_core::{Blob, BlobKind, Id, Index, Node, Pack};
-use dice::Dice;
+use rng::Rng;
 use std::collections::BTreeMap;
 
 pub fn blob_id(chunk: u8) -> Id {
@@ -60,16 +60,16 @@ impl Store {
     }
 
     /// Loses a pack, or the end of one.
-    pub fn damage(&mut self, dice: &mut Dice) {
+    pub fn damage(&mut self, rng: &mut Rng) {
         let ids: Vec<Id> = self.packs.keys().copied().collect();
         if ids.is_empty() {
             return;
         }
 
-        let id = *dice.pick(&ids);
-        if let Some(file) = self.packs.remove(&id).filter(|_| dice.one_in(2)) {
+        let id = *rng.pick(&ids);
+        if let Some(file) = self.packs.remove(&id).filter(|_| rng.one_in(2)) {
             self.packs
-                .insert(id, PackFile { bytes: dice.below(file.bytes.max(1)), is_truncated: true, ..file });
+                .insert(id, PackFile { bytes: rng.below(file.bytes.max(1)), is_truncated: true, ..file });
         }
     }
 

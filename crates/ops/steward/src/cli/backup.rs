@@ -204,12 +204,13 @@ pub(super) async fn prepare(settings: &StoreSettings, present: &Settings) -> any
         return Ok(());
     }
 
-    let place = settings.url.trim_end_matches('/');
-    if let Some((name, _)) = present.stores.iter().find(|(_, known)| known.url.trim_end_matches('/') == place)
+    let image_spec = settings.url.trim_end_matches('/');
+    if let Some((name, _)) =
+        present.stores.iter().find(|(_, known)| known.url.trim_end_matches('/') == image_spec)
     {
         open(settings).await.with_context(|| {
             format!(
-                "{place} is the cluster's store {name}, and does not open. Check its key, and that it is mounted. \
+                "{image_spec} is the cluster's store {name}, and does not open. Check its key, and that it is mounted. \
                  To begin anew there, remove the store first"
             )
         })?;
@@ -278,7 +279,7 @@ async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterAr
     let (stores, schedules) = ([(MANUAL.into(), store)].into(), [(MANUAL.into(), schedule)].into());
     let settings = Settings { stores, schedules, cloud, ..Settings::default() };
     let outcome = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() }
-        .carry_out(&cluster)
+        .execute(&cluster)
         .await?;
     ensure!(outcome.is_ok, "{}", outcome.summary);
     Ok(say::line(&outcome.summary)?)
@@ -349,7 +350,7 @@ async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) 
     let work = async {
         match (&args.new, &args.to) {
             (Some(openrc), _) => {
-                restorer.as_new(&backup, &cloud_client::Login::read(openrc)?.open().await?).await
+                restorer.as_new(&backup, &cloud_client::Openrc::read(openrc)?.open().await?).await
             }
             (_, Some(to)) => {
                 ensure!(args.disk.len() <= 1, "--to takes one disk");

@@ -1,7 +1,7 @@
 //! `loligo notify`.
 
 use super::{read_optional, table, warn_without_steward};
-use crate::courier::stamp;
+use crate::notifier::stamp;
 use crate::{ClusterArgs, deliver};
 use anyhow::ensure;
 use runtime::say;

@@ -141,7 +141,7 @@ async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
 async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     ensure!(cluster.has_steward().await?, NO_STEWARD);
     ensure!(cluster.settings().await?.0.schedules.contains_key(name), "no schedule is named {name:?}");
-    let (key, request) = (format!("{}{name}", keys::RUN), crate::courier::stamp().1);
+    let (key, request) = (format!("{}{name}", keys::RUN), crate::notifier::stamp().1);
     cluster.change(&[(key.clone(), Some(request.clone()))].into()).await?;
     let (progress, mut has_begun) = (say::Progress::start(), false);
     loop {

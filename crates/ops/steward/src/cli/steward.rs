@@ -65,12 +65,12 @@ fn read_entries(file: &Path) -> anyhow::Result<BTreeMap<String, String>> {
 }
 
 async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> anyhow::Result<()> {
-    let (cluster, wanted) = (cluster.connect().await?, Settings::read(&entries));
+    let (cluster, desired) = (cluster.connect().await?, Settings::read(&entries));
     let stored = cluster.keys(keys::PREFIX).await?;
     let changes = Described::changes(&stored, entries);
-    wanted.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
+    desired.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
     for (name, store) in
-        wanted.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
+        desired.stores.iter().filter(|(name, _)| changes.contains_key(&StoreSettings::key(name)))
     {
         backup::prepare(store, &Settings::read(&stored)).await.with_context(|| format!("[stores.{name}]"))?;
     }

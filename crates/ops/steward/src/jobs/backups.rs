@@ -4,7 +4,7 @@
 //! Each disk keeps the RBD snapshot of its newest backup, so that the next one reads only what has changed.
 
 use super::selection::{Selection, is_named};
-use super::{Run, Tally, records, zone};
+use super::{Run, RunSummary, records, zone};
 use crate::Cluster;
 use crate::cloud::{self, Disk, Resource};
 use anyhow::{Context, ensure};
@@ -86,12 +86,12 @@ async fn remove_snapshots(image: &LocalImage, is_obsolete: impl Fn(&str) -> bool
 /// Opens images for some work, and closes them. While they are open, their guests wait for their locks.
 pub async fn with_images<T>(
     rados: &Local,
-    places: impl IntoIterator<Item = (&str, &str)>,
+    image_specs: impl IntoIterator<Item = (&str, &str)>,
     work: impl AsyncFnOnce(&[LocalImage]) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let mut images = Vec::new();
     let open_and_work = async {
-        for (pool_name, image_name) in places {
+        for (pool_name, image_name) in image_specs {
             let pool = pool(rados, pool_name).await?;
             let opened = LocalImage::open(&pool, image_name, &Open::default()).await;
             images.push(opened.with_context(|| format!("cannot open {pool_name}/{image_name}"))?);
@@ -216,11 +216,11 @@ impl Saver<'_> {
         item: &Item,
         resource: &Resource,
         last: Option<&Backup>,
-        tally: &mut Tally,
+        summary: &mut RunSummary,
     ) -> anyhow::Result<()> {
         ensure!(has_local_disk(resource), "it is in another cluster");
         for disk in resource.disks.iter().filter(|disk| disk.cluster.is_some()) {
-            tally.notes.push(format!("{item} is without {}, which is in another cluster", disk.device));
+            summary.notes.push(format!("{item} is without {}, which is in another cluster", disk.device));
         }
 
         // If the last backup cannot be read, this one only takes longer.
@@ -241,7 +241,7 @@ impl Saver<'_> {
         let take_snapshots = with_images(rados, locations(), async |images| {
             Ok(rbd::group::snap_together(images, &snapshot).await?)
         });
-        let mut result = self.selection.frozen(resource, tally, take_snapshots).await;
+        let mut result = self.selection.frozen(resource, summary, take_snapshots).await;
         if result.is_ok() {
             result = self.save_disks(item, resource, &snapshot, &earlier).await;
         }
@@ -290,21 +290,22 @@ pub async fn own_backups(
 }
 
 /// Runs a backup schedule once. Also returns the bytes that it read from disks.
-pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyhow::Result<(Tally, u64)> {
-    let mut tally = Tally::default();
+pub async fn run(run: &Run, cluster: &Cluster, repository: &Repository) -> anyhow::Result<(RunSummary, u64)> {
+    let mut summary = RunSummary::default();
 
     // The shared lock keeps pruning out. That would delete the packs of a backup that is not committed yet.
-    let bytes_read = repository.locked(false, save_and_expire(run, cluster, repository, &mut tally)).await?;
+    let bytes_read =
+        repository.locked(false, save_and_expire(run, cluster, repository, &mut summary)).await?;
 
     // Pruning needs the exclusive lock, so it comes after ours is released.
-    if tally.removed > 0 {
+    if summary.removed > 0 {
         match repository.prune_unless_busy().await {
             Ok(Some(_)) => {}
-            Ok(None) => tally.notes.push("the store was busy, and is pruned by a later run".into()),
-            Err(error) => tally.fail("pruning", &error),
+            Ok(None) => summary.notes.push("the store was busy, and is pruned by a later run".into()),
+            Err(error) => summary.fail("pruning", &error),
         }
     }
-    Ok((tally, bytes_read))
+    Ok((summary, bytes_read))
 }
 
 /// The part of a run that needs the repository's lock. Returns the bytes that it read from disks.
@@ -312,16 +313,16 @@ async fn save_and_expire(
     run: &Run,
     cluster: &Cluster,
     repository: &Repository,
-    tally: &mut Tally,
+    summary: &mut RunSummary,
 ) -> anyhow::Result<u64> {
     let lost = repository.lost_packs();
     if lost > 0 {
         let advice = "`loligo backup verify` names the older backups that are hurt";
-        tally.notes.push(format!("the store has lost {lost} of its packs: {advice}"));
+        summary.notes.push(format!("the store has lost {lost} of its packs: {advice}"));
     }
 
     let selectors = &run.schedule().select;
-    let selection = Selection::of(run, cluster, tally).await?;
+    let selection = Selection::of(run, cluster, summary).await?;
     let earlier = own_backups(cluster, repository, &run.name).await?;
     // The list has the oldest first, so each item's newest backup stays in the map.
     let newest: BTreeMap<&Item, &Backup> = earlier.iter().map(|backup| (&backup.item, backup)).collect();
@@ -332,8 +333,8 @@ async fn save_and_expire(
         selectors.iter().any(|selector| matches!(selector, Selector::Cloud | Selector::Records));
     if saves_records {
         match saver.save_records().await {
-            Ok(()) => tally.made += 1,
-            Err(error) => tally.fail("records", &error),
+            Ok(()) => summary.made += 1,
+            Err(error) => summary.fail("records", &error),
         }
     }
 
@@ -341,18 +342,18 @@ async fn save_and_expire(
     let mut failures = Vec::new();
     for (item, resource) in &selection.items {
         if !has_local_disk(resource) && !is_named(selectors, item) {
-            tally.notes.push(format!("{item} is left out, since it is in another cluster"));
+            summary.notes.push(format!("{item} is left out, since it is in another cluster"));
             continue;
         }
-        match saver.save(item, resource, newest.get(item).copied(), tally).await {
-            Ok(()) => tally.made += 1,
+        match saver.save(item, resource, newest.get(item).copied(), summary).await {
+            Ok(()) => summary.made += 1,
             Err(error) => failures.push((item, error)),
         }
     }
-    selection.report(failures, tally).await;
+    selection.report(failures, summary).await;
 
     // A run that has saved nothing deletes nothing.
-    if tally.made == 0 {
+    if summary.made == 0 {
         return Ok(saver.read);
     }
 
@@ -369,7 +370,7 @@ async fn save_and_expire(
     let backups = own_backups(cluster, repository, &run.name).await?;
     for backup in expired(run, &backups, is_selected)? {
         repository.forget(backup.id).await?;
-        tally.removed += 1;
+        summary.removed += 1;
     }
     Ok(saver.read)
 }

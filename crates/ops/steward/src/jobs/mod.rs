@@ -7,7 +7,7 @@ mod run;
 mod selection;
 mod snapshots;
 
-pub use run::{Run, Tally, store, zone};
+pub use run::{Run, RunSummary, store, zone};
 
 use crate::cluster::{Cluster, ClusterArgs};
 use backup::{Repository, size};
@@ -18,12 +18,12 @@ use tokio::sync::oneshot;
 pub struct Running(oneshot::Receiver<Outcome>);
 
 impl Running {
-    pub fn start(way: ClusterArgs, run: Run) -> anyhow::Result<Running> {
+    pub fn start(cluster_args: ClusterArgs, run: Run) -> anyhow::Result<Running> {
         let (mut end, outcome) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let work = async move || {
             let result = tokio::select! {
-                result = async { run.carry_out(&way.connect().await?).await } => result,
+                result = async { run.execute(&cluster_args.connect().await?).await } => result,
                 () = end.closed() => return,
             };
             drop(end.send(result.unwrap_or_else(|e| Outcome::failure(format!("{e:#}")))));
@@ -82,20 +82,20 @@ pub async fn prune(repository: &Repository) -> anyhow::Result<Outcome> {
 }
 
 impl Run {
-    pub async fn carry_out(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
+    pub async fn execute(&self, cluster: &Cluster) -> anyhow::Result<Outcome> {
         Ok(match self.schedule().job {
             Job::Snapshot => snapshots::run(self, cluster).await?.outcome(""),
             Job::Backup => {
                 let repository = self.repository().await?;
-                let (mut tally, read) = backups::run(self, cluster, &repository).await?;
+                let (mut summary, read) = backups::run(self, cluster, &repository).await?;
 
                 // A schedule's failure is an alert. The status of `backup create` is about its own backups.
                 if self.name != MANUAL
                     && let Err(e) = check_complete(&repository).await
                 {
-                    tally.fail("the store", &e);
+                    summary.fail("the store", &e);
                 }
-                tally.outcome(&format!(", {} read, {} stored", size(read), size(repository.written())))
+                summary.outcome(&format!(", {} read, {} stored", size(read), size(repository.written())))
             }
             Job::Verify => {
                 let (outcome, lines) = verify(&self.repository().await?).await?;

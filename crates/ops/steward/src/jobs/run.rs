@@ -1,4 +1,4 @@
-//! [`Run`]: one run of a schedule. [`Tally`]: what it has done.
+//! [`Run`]: one run of a schedule. [`RunSummary`]: what it has done.
 
 use anyhow::{Context, bail};
 use backup::{Repository, S3Access, Store};
@@ -42,7 +42,7 @@ pub fn store(settings: &StoreSettings, dir: &Path) -> anyhow::Result<Store> {
 
 /// What a run has done so far. One item's failure holds no other up.
 #[derive(Default)]
-pub struct Tally {
+pub struct RunSummary {
     pub made: u64,
     pub removed: u64,
     /// What the operator should know of a run that worked.
@@ -50,14 +50,14 @@ pub struct Tally {
     failures: Vec<String>,
 }
 
-impl Tally {
+impl RunSummary {
     pub fn fail(&mut self, item: impl std::fmt::Display, error: &anyhow::Error) {
         tracing::warn!("{item}: {error:#}");
         self.failures.push(format!("{item}: {error:#}"));
     }
 
     pub(super) fn outcome(self, what: &str) -> Outcome {
-        let Tally { made, removed, notes, failures } = self;
+        let RunSummary { made, removed, notes, failures } = self;
         let (is_ok, count) = (failures.is_empty(), failures.len() + notes.len());
         let mut parts: Vec<String> = failures.into_iter().chain(notes).take(NAMED_MAX).collect();
         parts.extend(count.checked_sub(NAMED_MAX + 1).map(|more| format!("and {} more", more + 1)));

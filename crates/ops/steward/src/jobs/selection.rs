@@ -1,6 +1,6 @@
 //! From a schedule's selectors to the things that exist now.
 
-use super::{Run, Tally};
+use super::{Run, RunSummary};
 use crate::Cluster;
 use crate::cloud::{self, Disk, Inventory, Resource};
 use anyhow::{Context, anyhow};
@@ -57,8 +57,8 @@ fn resources(inventory: &Inventory) -> impl Iterator<Item = (Kind, &Resource)> {
 }
 
 impl Selection {
-    /// A server or volume that is named, and missing, is a failure in `tally`.
-    pub async fn of(run: &Run, cluster: &Cluster, tally: &mut Tally) -> anyhow::Result<Selection> {
+    /// A server or volume that is named, and missing, is a failure in `summary`.
+    pub async fn of(run: &Run, cluster: &Cluster, summary: &mut RunSummary) -> anyhow::Result<Selection> {
         let (selectors, mut items) = (&run.schedule().select, BTreeMap::new());
         let (mut api, mut unsettled) = (None, BTreeSet::new());
         if selectors.iter().any(Selector::needs_cloud) {
@@ -78,9 +78,9 @@ impl Selection {
                 }
                 let item = Item { kind, id: resource.id.clone() };
                 if is_named(selectors, &item) {
-                    tally.fail(&item, &anyhow!("its status is {}", resource.status));
+                    summary.fail(&item, &anyhow!("its status is {}", resource.status));
                 } else if kind == Kind::Volume && resource.status == "error" {
-                    tally.notes.push(format!("{item} is left out, since its status is error"));
+                    summary.notes.push(format!("{item} is left out, since its status is error"));
                 }
                 unsettled.insert(item);
             }
@@ -89,7 +89,7 @@ impl Selection {
                 .filter(|s| matches!(s, Selector::Server(_) | Selector::Volume(_) | Selector::Project(_)))
             {
                 if !resources(&inventory).any(|(kind, resource)| is_selected(selector, kind, resource)) {
-                    tally.fail(selector, &anyhow!("the cloud has nothing with this id"));
+                    summary.fail(selector, &anyhow!("the cloud has nothing with this id"));
                 }
             }
         }
@@ -114,7 +114,7 @@ impl Selection {
     }
 
     /// Notes the failures of a run's items, but for those that were deleted meanwhile.
-    pub async fn report(&self, failures: Vec<(&Item, anyhow::Error)>, tally: &mut Tally) {
+    pub async fn report(&self, failures: Vec<(&Item, anyhow::Error)>, summary: &mut RunSummary) {
         let now = match self.api.as_ref().filter(|_| !failures.is_empty()) {
             Some(api) => api.inventory().await.ok(),
             None => None,
@@ -124,14 +124,19 @@ impl Selection {
                 !resources(now).any(|(_, resource)| resource.id == item.id && resource.is_settled)
             };
             if item.kind == Kind::Rbd || !now.as_ref().is_some_and(has_gone) {
-                tally.fail(item, &error);
+                summary.fail(item, &error);
             }
         }
     }
 
     /// Does `take` while a server's file systems are frozen, if its guest has an agent. A guest cannot fail
     /// the run: without its help the disks are as after a power cut.
-    pub async fn frozen<T>(&self, server: &Resource, tally: &mut Tally, take: impl Future<Output = T>) -> T {
+    pub async fn frozen<T>(
+        &self,
+        server: &Resource,
+        summary: &mut RunSummary,
+        take: impl Future<Output = T>,
+    ) -> T {
         let Some(api) = self.api.as_ref().filter(|_| server.can_freeze) else { return take.await };
         let id = server.id.as_str().into();
         let file_systems = |result: Result<Frozen, cloud_client::Error>| match result {
@@ -146,7 +151,7 @@ impl Selection {
         let taken = take.await;
         // Fewer are thawed if the host has done it first.
         if file_systems(api.thaw(&id).await) != frozen || frozen.is_none() {
-            tally.notes.push(format!("server:{} was not frozen", server.id));
+            summary.notes.push(format!("server:{} was not frozen", server.id));
         }
         taken
     }

@@ -5,7 +5,7 @@
 
 use super::backups::with_images;
 use super::selection::Selection;
-use super::{Run, Tally, zone};
+use super::{Run, RunSummary, zone};
 use crate::Cluster;
 use crate::cloud::{Resource, await_status};
 use anyhow::Context;
@@ -51,9 +51,9 @@ impl Rotation {
         }
     }
 
-    fn finish(self, tally: &mut Tally) -> anyhow::Result<()> {
-        tally.made += u64::from(self.is_made);
-        tally.removed += self.removed;
+    fn finish(self, summary: &mut RunSummary) -> anyhow::Result<()> {
+        summary.made += u64::from(self.is_made);
+        summary.removed += self.removed;
         self.first_error.map_or(Ok(()), Err)
     }
 }
@@ -68,7 +68,7 @@ struct Listed<T> {
 
 /// The snapshots that a schedule may keep of a folder which has `others` besides. One place stays free, for
 /// the next run or for a user. Others never take more than half of the schedule's room.
-fn room_in_folder(limit: usize, others: usize) -> usize {
+fn snapshot_limit(limit: usize, others: usize) -> usize {
     // No removal could make room, as with a limit of 0. So only the retention decides.
     if others >= limit {
         return usize::MAX;
@@ -103,8 +103,8 @@ impl Series {
         Some(TimeZone::UTC.to_timestamp(time).ok()?.as_second())
     }
 
-    /// The snapshots of this series that do not stay. At most `room` whole ones do.
-    fn expired<T>(&self, all: impl IntoIterator<Item = Listed<T>>, room: usize) -> Vec<T> {
+    /// The snapshots of this series that do not stay. At most `limit` whole ones do.
+    fn expired<T>(&self, all: impl IntoIterator<Item = Listed<T>>, limit: usize) -> Vec<T> {
         let own: Vec<(i64, Listed<T>)> =
             all.into_iter().filter_map(|snapshot| Some((self.time(&snapshot.name)?, snapshot))).collect();
         let now = backup::now().max(self.at);
@@ -113,7 +113,7 @@ impl Series {
         // A failed snapshot expires like any other, but never takes the place of a whole one.
         let kept_failed = keep(own.iter().map(|(time, _)| *time).collect());
         let mut kept = keep(own.iter().filter(|(_, s)| s.is_whole).map(|(time, _)| *time).collect());
-        while kept.len() > room {
+        while kept.len() > limit {
             kept.pop_first();
         }
 
@@ -145,7 +145,7 @@ impl Series {
                     handle: name,
                 });
                 let others = listed.clone().filter(|snapshot| self.time(&snapshot.name).is_none()).count();
-                let expired = self.expired(listed, room_in_folder(limit, others));
+                let expired = self.expired(listed, snapshot_limit(limit, others));
                 for name in &expired {
                     let removed = done(client.remove_snapshot(&folder, name).await, Errno::ENOENT);
                     rotation.note_removal(removed.map_err(Into::into));
@@ -165,8 +165,8 @@ impl Series {
     }
 
     async fn of_rbd(&self, cluster: &Cluster, image: &Resource) -> anyhow::Result<Rotation> {
-        let places = image.disks.iter().map(|disk| (disk.pool.as_str(), disk.image.as_str()));
-        with_images(&cluster.rados, places, async |images| {
+        let image_specs = image.disks.iter().map(|disk| (disk.pool.as_str(), disk.image.as_str()));
+        with_images(&cluster.rados, image_specs, async |images| {
             let image = &images[0];
             let mut rotation = Rotation::default();
 
@@ -216,7 +216,7 @@ impl Series {
         api: &Api,
         server: &Resource,
         selection: &Selection,
-        tally: &mut Tally,
+        summary: &mut RunSummary,
     ) -> anyhow::Result<Rotation> {
         let take = async {
             let image = CreateImage {
@@ -228,7 +228,8 @@ impl Series {
         };
         // The copy of a local disk takes too long for a freeze.
         let starts_from_volume = server.disks.first().is_some_and(|disk| disk.volume.is_some());
-        let taken = if starts_from_volume { selection.frozen(server, tally, take).await } else { take.await };
+        let taken =
+            if starts_from_volume { selection.frozen(server, summary, take).await } else { take.await };
         let mut rotation = Rotation::default();
         rotation.note_snapshot(taken.map(drop));
 
@@ -277,8 +278,8 @@ fn is_id(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
 }
 
-pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<Tally> {
-    let (schedule, mut tally) = (run.schedule(), Tally::default());
+pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
+    let (schedule, mut summary) = (run.schedule(), RunSummary::default());
     // Stock's schedules of one folder share their snapshots, and count them in their own way.
     let (prefix, counting) = if run.name.starts_with(FsPath::PREFIX) {
         ("scheduled-".to_owned(), Counting::Additive)
@@ -290,24 +291,24 @@ pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<Tally> {
     for selector in &schedule.select {
         if let Selector::Fs(fs, path) = selector {
             let rotation = series.of_folder(cluster, fs, path).await;
-            if let Err(e) = rotation.and_then(|rotation| rotation.finish(&mut tally)) {
-                tally.fail(selector, &e);
+            if let Err(e) = rotation.and_then(|rotation| rotation.finish(&mut summary)) {
+                summary.fail(selector, &e);
             }
         }
     }
 
-    let (selection, mut failures) = (Selection::of(run, cluster, &mut tally).await?, Vec::new());
+    let (selection, mut failures) = (Selection::of(run, cluster, &mut summary).await?, Vec::new());
     for (item, resource) in &selection.items {
         let result = match (item.kind, &selection.api) {
             (Kind::Rbd, _) => series.of_rbd(cluster, resource).await,
             (Kind::Volume, Some(api)) => series.of_volume(api, resource).await,
-            (Kind::Server, Some(api)) => series.of_server(api, resource, &selection, &mut tally).await,
+            (Kind::Server, Some(api)) => series.of_server(api, resource, &selection, &mut summary).await,
             _ => continue,
         };
-        if let Err(e) = result.and_then(|rotation| rotation.finish(&mut tally)) {
+        if let Err(e) = result.and_then(|rotation| rotation.finish(&mut summary)) {
             failures.push((item, e));
         }
     }
-    selection.report(failures, &mut tally).await;
-    Ok(tally)
+    selection.report(failures, &mut summary).await;
+    Ok(summary)
 }

@@ -65,7 +65,7 @@ impl<'a> Hold<'a> {
     }
 
     /// The name of each target's draft.
-    pub fn drafts(&self) -> Vec<String> {
+    pub fn staging_images(&self) -> Vec<String> {
         self.restore.disks.iter().map(|disk| disk.draft.clone()).collect()
     }
 
@@ -86,11 +86,11 @@ impl<'a> Hold<'a> {
     }
 
     /// Has the cloud swap the drafts in, and waits for that. The errors are as of [`send`].
-    pub async fn swap(&self, draft_ids: &[String]) -> anyhow::Result<anyhow::Result<()>> {
+    pub async fn swap(&self, staging_ids: &[String]) -> anyhow::Result<anyhow::Result<()>> {
         let began = Instant::now();
         let mut heard = began;
         let mut reported = None;
-        let request = SwapDrafts { draft_ids: draft_ids.to_vec() };
+        let request = SwapDrafts { draft_ids: staging_ids.to_vec() };
         let mut answer = send(self.api.swap_drafts(&self.id(), &request)).await;
 
         loop {

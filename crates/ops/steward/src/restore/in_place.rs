@@ -9,7 +9,7 @@ use super::plan::{Plan, Refused, Request, Target};
 use anyhow::{Context, ensure};
 use backup::disks::{SNAPSHOT_PREFIX, pool};
 use backup::replace::{self, Former};
-use backup::{Draft, size};
+use backup::{StagingImage, size};
 use backup_core::restore::{Outcome, Step};
 use cloud_client::Api;
 use rados::{Local, Pool};
@@ -35,15 +35,15 @@ struct Replacement<'a> {
     former: Option<Former>,
     /// The former image's name in the trash. The cloud purges only those that end in `.deleted`.
     label: String,
-    draft_name: String,
-    draft_id: String,
-    draft: Option<Draft>,
+    staging_name: String,
+    staging_id: String,
+    staging: Option<StagingImage>,
 }
 
 impl Replacement<'_> {
-    async fn close_draft(&mut self) -> anyhow::Result<()> {
-        match self.draft.take() {
-            Some(draft) => draft.close().await,
+    async fn close_staging(&mut self) -> anyhow::Result<()> {
+        match self.staging.take() {
+            Some(staging) => staging.close().await,
             None => Ok(()),
         }
     }
@@ -58,20 +58,20 @@ impl Replacement<'_> {
             Some(_) => "its present image would go to the trash",
         };
         let Target { description, node, .. } = self.target;
-        format!("{} would be restored: {description}, {}; {fate}", self.target.place(), size(node.size))
+        format!("{} would be restored: {description}, {}; {fate}", self.target.image_spec(), size(node.size))
     }
 
-    fn way_back(&self) -> Option<String> {
+    fn undo_hint(&self) -> Option<String> {
         let former = self.former.as_ref()?;
         let Target { pool, image, .. } = self.target;
         Some(if former.is_overwritten {
-            let snapshot = replace::undo_snapshot(&self.draft_id);
+            let snapshot = replace::undo_snapshot(&self.staging_id);
             format!(
                 "  Its former content is a snapshot. To get that back, stop its users and run:\n    \
                  loligo rbd snap rollback {pool}/{image}@{snapshot}"
             )
         } else {
-            super::undo::advice(&self.target.place(), &former.id)
+            super::undo::advice(&self.target.image_spec(), &former.id)
         })
     }
 }
@@ -95,16 +95,16 @@ impl InPlace<'_> {
 
     async fn fill(&self, disk: &mut Replacement<'_>) -> anyhow::Result<()> {
         let Target { node, saved, image, bytes, .. } = disk.target;
-        backup::clear_drafts(&disk.pool, image, &disk.label).await?;
+        backup::clear_staging_images(&disk.pool, image, &disk.label).await?;
 
         // The image may have changed before the hold began.
         disk.former = Former::find(&disk.pool, image).await?;
-        let draft = match &disk.former {
-            Some(former) => Draft::like_former(&disk.pool, &disk.draft_name, *bytes, former).await?,
-            None => Draft::like_saved(&disk.pool, &disk.draft_name, *bytes, saved).await?,
+        let staging = match &disk.former {
+            Some(former) => StagingImage::like_former(&disk.pool, &disk.staging_name, *bytes, former).await?,
+            None => StagingImage::like_saved(&disk.pool, &disk.staging_name, *bytes, saved).await?,
         };
-        disk.draft_id = draft.id().to_owned();
-        self.restorer.repository.fill(node, disk.draft.insert(draft)).await
+        disk.staging_id = staging.id().to_owned();
+        self.restorer.repository.fill(node, disk.staging.insert(staging)).await
     }
 
     /// No disk is swapped unless all can be.
@@ -116,8 +116,11 @@ impl InPlace<'_> {
         }
         if self.hold.is_none() {
             let now = self.request.plan(self.plan.api).await?;
-            let is_same =
-                now.targets.iter().map(Target::place).eq(self.plan.targets.iter().map(Target::place));
+            let is_same = now.targets.iter().map(Target::image_spec).eq(self
+                .plan
+                .targets
+                .iter()
+                .map(Target::image_spec));
             ensure!(is_same, "a volume has moved meanwhile");
         }
         Ok(())
@@ -128,19 +131,20 @@ impl InPlace<'_> {
 
         if let Some(hold) = &self.hold {
             for disk in disks.iter_mut() {
-                disk.close_draft().await.map_err(failed)?;
+                disk.close_staging().await.map_err(failed)?;
             }
-            let ids = Vec::from_iter(disks.iter().map(|disk| disk.draft_id.clone()));
+            let ids = Vec::from_iter(disks.iter().map(|disk| disk.staging_id.clone()));
             return hold.swap(&ids).await.map_err(|e| (Outcome::BrokenOff, e))?.map_err(failed);
         }
 
         for disk in disks.iter() {
-            let Replacement { target, pool, label, draft_name, draft_id, .. } = disk;
-            match replace::replace(pool, &target.image, draft_name, draft_id, label).await {
+            let Replacement { target, pool, label, staging_name, staging_id, .. } = disk;
+            match replace::replace(pool, &target.image, staging_name, staging_id, label).await {
                 Ok(()) => {}
                 Err(refusal @ replace::Error::Refused(_)) => return Err(failed(refusal)),
                 Err(e) => {
-                    let advice = format!("the swap of {} was broken off: repeat the command", target.place());
+                    let advice =
+                        format!("the swap of {} was broken off: repeat the command", target.image_spec());
                     return Err((Outcome::BrokenOff, anyhow::Error::new(e).context(advice)));
                 }
             }
@@ -151,10 +155,10 @@ impl InPlace<'_> {
     async fn discard(&self, disks: &mut [Replacement<'_>]) -> anyhow::Result<()> {
         let mut result = Ok(());
         for disk in disks.iter_mut() {
-            result = result.and(disk.close_draft().await);
+            result = result.and(disk.close_staging().await);
             if self.hold.is_none() {
-                let removed = replace::discard(&disk.pool, &disk.draft_name).await;
-                result = result.and(removed.with_context(|| format!("cannot remove {}", disk.draft_name)));
+                let removed = replace::discard(&disk.pool, &disk.staging_name).await;
+                result = result.and(removed.with_context(|| format!("cannot remove {}", disk.staging_name)));
             }
         }
         match &self.hold {
@@ -188,7 +192,7 @@ impl InPlace<'_> {
         }
 
         for disk in disks {
-            result = result.and(disk.close_draft().await);
+            result = result.and(disk.close_staging().await);
         }
         result
     }
@@ -199,13 +203,13 @@ impl InPlace<'_> {
             let is_swapped = async || {
                 rbd::directory::id_of(&disk.pool, &disk.target.image)
                     .await
-                    .is_ok_and(|id| id == disk.draft_id)
+                    .is_ok_and(|id| id == disk.staging_id)
             };
             if !is_complete && !is_swapped().await {
                 continue;
             }
-            say::line(&format!("{} is restored: {}", disk.target.place(), disk.target.description))?;
-            disk.way_back().iter().try_for_each(|advice| say::line(advice))?;
+            say::line(&format!("{} is restored: {}", disk.target.image_spec(), disk.target.description))?;
+            disk.undo_hint().iter().try_for_each(|advice| say::line(advice))?;
 
             // `rbd trash purge` leaves an image that has snapshots. The cloud removes those of its own.
             if let Some(former) = disk.former.as_ref().filter(|former| !former.is_overwritten)
@@ -258,15 +262,15 @@ impl Restorer<'_> {
                 former.check_free(&pool).await?;
             }
             let label = format!("{}{}", target.image, if plan.api.is_some() { ".deleted" } else { "" });
-            let draft_name = backup::new_draft_name(&target.image);
+            let staging_name = backup::new_staging_name(&target.image);
             disks.push(Replacement {
                 target,
                 pool,
                 former,
                 label,
-                draft_name,
-                draft_id: String::new(),
-                draft: None,
+                staging_name,
+                staging_id: String::new(),
+                staging: None,
             });
         }
 
@@ -285,8 +289,8 @@ impl Restorer<'_> {
         if self.is_dry_run {
             return disks.iter().try_for_each(|disk| Ok(say::line(&disk.intention())?));
         }
-        for (disk, name) in disks.iter_mut().zip(hold.iter().flat_map(Hold::drafts)) {
-            disk.draft_name = name;
+        for (disk, name) in disks.iter_mut().zip(hold.iter().flat_map(Hold::staging_images)) {
+            disk.staging_name = name;
         }
 
         let work = InPlace { restorer: self, request, plan: &plan, hold };

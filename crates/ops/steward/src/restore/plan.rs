@@ -30,7 +30,7 @@ pub struct Target<'a> {
 }
 
 impl Target<'_> {
-    pub fn place(&self) -> String {
+    pub fn image_spec(&self) -> String {
         format!("{}/{}", self.pool, self.image)
     }
 }
@@ -223,20 +223,24 @@ impl<'a> Request<'a> {
             None => target.description = format!("the local disk {}", target.node.name),
         }
 
-        let mut places = String::new();
+        let mut images = String::new();
         for server in inventory.servers.iter().filter(|server| has_image(server, &target.pool, &target.image))
         {
             let disk = server.disks.iter().find(|disk| disk.image == target.image);
             let device = disk.map_or("", |disk| &disk.device);
             let role = if target.volume.is_some() { format!(", {device}") } else { String::new() };
-            places += &format!("{role} of server {:?} ({})", server.name, server.id);
+            images += &format!("{role} of server {:?} ({})", server.name, server.id);
             claim.holders.push(holder(api, server).await?);
             target.servers.push(server.id.clone());
         }
 
         if target.volume.is_none() && target.servers.is_empty() {
             let is_image = inventory.images.iter().any(|image| has_image(image, &target.pool, &target.image));
-            ensure!(!is_image, "{} is an image of the cloud, and never changes: use --to", target.place());
+            ensure!(
+                !is_image,
+                "{} is an image of the cloud, and never changes: use --to",
+                target.image_spec()
+            );
             ensure!(
                 item.kind == Kind::Rbd,
                 "server {:?} ({}) is deleted, or has lost its disk {}: --new makes it anew",
@@ -249,7 +253,7 @@ impl<'a> Request<'a> {
         }
 
         claim.check().map_err(|refusal| Refused { disk: target.description.clone(), refusal })?;
-        target.description += &places;
+        target.description += &images;
         Ok(true)
     }
 

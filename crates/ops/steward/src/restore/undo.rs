@@ -16,11 +16,11 @@ use runtime::say;
 /// Behind the name that the image had in the trash, until it is swapped in.
 const RETURNING: &str = ".returning";
 
-/// Says how to get back the image with this id, which has made room for another at `place`.
-pub fn advice(place: &str, id: &str) -> String {
+/// Says how to get back the image with this id, which has made room for another at `image_spec`.
+pub fn advice(image_spec: &str, id: &str) -> String {
     format!(
         "  The former disk is safe in RBD's trash for {FORMER_KEPT_DAYS} days. To get it back, stop its users and run:\n    \
-         loligo backup undo-restore {place} {id}"
+         loligo backup undo-restore {image_spec} {id}"
     )
 }
 
@@ -62,8 +62,8 @@ async fn check_swap(pool: &Pool<Local>, image: &str, present: &Former, id: &str)
 }
 
 /// Swaps the disk at `POOL[/NAMESPACE]/IMAGE` with its former image `id`. It can be repeated.
-pub async fn undo(cluster: &Cluster, place: &str, id: &str) -> anyhow::Result<()> {
-    let (pool_name, image) = place.rsplit_once('/').context("write POOL/IMAGE")?;
+pub async fn undo(cluster: &Cluster, image_spec: &str, id: &str) -> anyhow::Result<()> {
+    let (pool_name, image) = image_spec.rsplit_once('/').context("write POOL/IMAGE")?;
     let pool = pool(&cluster.rados, pool_name).await?;
 
     let label = trash_label(&pool, id).await?;
@@ -74,7 +74,7 @@ pub async fn undo(cluster: &Cluster, place: &str, id: &str) -> anyhow::Result<()
 
     replace::resume(&pool, image, &label).await?;
     let present = Former::find(&pool, image).await?;
-    let present = present.with_context(|| format!("{place} does not exist: use `rbd trash restore`"))?;
+    let present = present.with_context(|| format!("{image_spec} does not exist: use `rbd trash restore`"))?;
 
     // The name opens the former disk already if an earlier command was interrupted in its swap.
     let has_begun = present.id == id;
@@ -99,7 +99,7 @@ pub async fn undo(cluster: &Cluster, place: &str, id: &str) -> anyhow::Result<()
     };
     swap.await.context("the swap has not ended: mend the cause, and repeat the command")?;
 
-    say::line(&format!("{place} is its former disk {id} again"))?;
+    say::line(&format!("{image_spec} is its former disk {id} again"))?;
     if has_begun {
         return Ok(());
     }
@@ -108,5 +108,5 @@ pub async fn undo(cluster: &Cluster, place: &str, id: &str) -> anyhow::Result<()
     if !has_cloud_label && let Err(e) = replace::remove_snapshots(&pool, &present.id, SNAPSHOT_PREFIX).await {
         say::aside(&format!("the replaced disk keeps its snapshots {SNAPSHOT_PREFIX}*: {e}"));
     }
-    Ok(say::line(&advice(place, &present.id))?)
+    Ok(say::line(&advice(image_spec, &present.id))?)
 }

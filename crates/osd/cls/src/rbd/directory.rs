@@ -97,9 +97,9 @@ pub fn dir_rename_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 
 /// u8: the state that the caller counts on; `ENOENT` when it is another, or none was ever set.
 pub fn dir_state_assert(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
-    let wanted = Decoder::new(input).u8()?;
+    let expected = Decoder::new(input).u8()?;
     let stored: u8 = read_key(ctx, "state")?;
-    if stored != wanted {
+    if stored != expected {
         return Err(Errno::ENOENT.into());
     }
     Ok(DONE)

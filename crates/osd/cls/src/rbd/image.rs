@@ -72,14 +72,14 @@ pub fn get_features(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 features, u64 mask.
 pub fn set_features(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (wanted, mask) = (d.u64()?, d.u64()?);
+    let (requested, mask) = (d.u64()?, d.u64()?);
     let orig: u64 = read_opt(ctx, "features")?.unwrap_or(0);
     if mask & feature::INTERNAL != 0 {
         return invalid();
     }
     // Newer clients may turn off what we do not know.
     let mask = mask & feature::ALL;
-    let (on, off) = (wanted & mask, !wanted & mask);
+    let (on, off) = (requested & mask, !requested & mask);
     if on & !feature::MUTABLE != 0 || off & !(feature::MUTABLE | feature::DISABLE_ONLY) != 0 {
         return invalid();
     }

@@ -72,17 +72,17 @@ fn watchers(ctx: &mut dyn ClsContext) -> Result<BTreeSet<Instance>, ClsError> {
 /// string global image id, MirrorImageSiteStatus.
 pub fn mirror_image_status_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (global_id, said): (String, SiteStatus) = (d.string()?, d.get()?);
+    let (global_id, reported): (String, SiteStatus) = (d.string()?, d.get()?);
     // Not an error: the image may have gone while the daemon looked at it.
     match mirror::image_of_global(ctx, &global_id) {
         Ok(image) if image.is(ImageState::Enabled) => {}
         _ => return Ok(DONE),
     }
-    let key = match &*said.mirror_uuid {
+    let key = match &*reported.mirror_uuid {
         "" => local_key(&global_id),
         uuid => remote_key(&global_id, uuid),
     };
-    let status = SiteStatus { mirror_uuid: String::new(), up: false, last_update: ctx.now(), ..said };
+    let status = SiteStatus { mirror_uuid: String::new(), up: false, last_update: ctx.now(), ..reported };
     let stored = Stored { origin: ctx.origin(), status };
     super::util::write_key(ctx, &key, &stored)?;
     Ok(DONE)

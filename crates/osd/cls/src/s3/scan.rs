@@ -27,13 +27,13 @@ fn rolled_up(scan: &Scan, key: &Bytes) -> Option<Bytes> {
     Some(key.slice(..scan.prefix.len() + at + scan.delimiter.len()))
 }
 
-fn run(ctx: &mut dyn ClsContext, scan: &Scan, room: &mut usize) -> Result<Found, Errno> {
+fn run(ctx: &mut dyn ClsContext, scan: &Scan, budget: &mut usize) -> Result<Found, Errno> {
     let (mut rows, mut after) = (Vec::<(Bytes, Option<Row>)>::new(), scan.after.clone());
     let (mut bytes, mut seeks, max) = (0, 0, u64::from(scan.max));
     let mut page = if scan.delimiter.is_empty() { max } else { PAGE_MIN };
     loop {
-        let wanted = page.min(max.saturating_sub(rows.len() as u64)).max(1);
-        let (pairs, has_more) = ctx.omap_get_vals(&after, &scan.prefix, wanted)?;
+        let limit = page.min(max.saturating_sub(rows.len() as u64)).max(1);
+        let (pairs, has_more) = ctx.omap_get_vals(&after, &scan.prefix, limit)?;
         let is_last = !has_more || pairs.is_empty();
         let mut has_jumped = false;
         for (key, value) in pairs {
@@ -60,7 +60,7 @@ fn run(ctx: &mut dyn ClsContext, scan: &Scan, room: &mut usize) -> Result<Found,
                 _ => Row { payload: Bytes::new(), ..stored.row },
             };
             let size = key.len() + row.value.len() + row.payload.len();
-            (bytes, *room) = (bytes + size, room.checked_sub(size).ok_or(Errno::EOVERFLOW)?);
+            (bytes, *budget) = (bytes + size, budget.checked_sub(size).ok_or(Errno::EOVERFLOW)?);
             after = key.clone();
             rows.push((key, Some(row)));
         }
@@ -80,7 +80,7 @@ pub(super) fn read(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, Cls
     if scans.len() > SCANS_MAX {
         return Err(Errno::E2BIG.into());
     }
-    let mut room = CALL_BYTES_MAX;
-    let found = scans.iter().map(|scan| run(ctx, scan, &mut room)).collect::<Result<_, _>>()?;
+    let mut budget = CALL_BYTES_MAX;
+    let found = scans.iter().map(|scan| run(ctx, scan, &mut budget)).collect::<Result<_, _>>()?;
     Ok(encode(&Reply { generation: layout.generation, high: layout.high, next: layout.next, found }))
 }

@@ -73,8 +73,8 @@ fn pairs(
 ) -> Result<Vec<(Bytes, Bytes)>, Errno> {
     let mut all: Vec<(Bytes, Bytes)> = Vec::new();
     loop {
-        let wanted = (max - all.len() as u64).min(PAGE);
-        let (page, has_more) = ctx.omap_get_vals(all.last().map_or(after, |last| &last.0), prefix, wanted)?;
+        let limit = (max - all.len() as u64).min(PAGE);
+        let (page, has_more) = ctx.omap_get_vals(all.last().map_or(after, |last| &last.0), prefix, limit)?;
         let is_last = !has_more || page.is_empty();
         all.extend(page);
         if is_last || all.len() as u64 >= max {
@@ -259,12 +259,12 @@ pub(super) fn reshape(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, 
         return Err(Errno::ECANCELED.into());
     }
     let mut shard = Shard::open(ctx)?;
-    let in_the_way = match require {
+    let conflicts = match require {
         Require::Nothing => 0,
         Require::NoObjects => shard.counters.objects,
         Require::NoRows => shard.counters.rows,
     };
-    if in_the_way > 0 {
+    if conflicts > 0 {
         return Err(Errno::ENOTEMPTY.into());
     }
     for table in table::ALL.into_iter().filter(|_| new.high < old.high) {

@@ -2,21 +2,21 @@
 
 use bytes::Bytes;
 use cls::mem::{Content, MemObject};
-use dice::Dice;
+use rng::Rng;
 
 /// Small numbers, all ones and zeros get further than noise.
-fn byte(dice: &mut Dice) -> u8 {
-    match dice.below(4) {
+fn byte(rng: &mut Rng) -> u8 {
+    match rng.below(4) {
         0 => 0,
-        1 => dice.below(8) as u8,
+        1 => rng.below(8) as u8,
         2 => 0xff,
-        _ => dice.roll() as u8,
+        _ => rng.next_u64() as u8,
     }
 }
 
 #[test]
 fn random_calls_on_random_objects_only_answer() {
-    let mut rng = Dice::new(1);
+    let mut rng = Rng::new(1);
     for _ in 0..20_000 {
         let n = rng.below(300) as usize;
         let data: Vec<u8> = (0..n).map(|_| byte(&mut rng)).collect();
@@ -26,7 +26,7 @@ fn random_calls_on_random_objects_only_answer() {
 
 #[test]
 fn recorded_calls_with_changed_or_cut_input_only_answer() {
-    let mut rng = Dice::new(2);
+    let mut rng = Rng::new(2);
     let mut objects = std::collections::BTreeMap::<&str, MemObject>::new();
     let recorded = [include_str!("../golden/calls.txt"), include_str!("../golden/calls_small.txt")];
     for line in recorded.iter().flat_map(|text| text.lines()) {
@@ -62,7 +62,7 @@ fn resized(count: u64, state: u8) -> MemObject {
 
 #[test]
 fn an_object_map_does_what_a_plain_vector_does() {
-    let mut rng = Dice::new(3);
+    let mut rng = Rng::new(3);
     for round in 0..40 {
         let mut plain: Vec<u8> = Vec::new();
         let mut o = resized(0, 0);

@@ -164,16 +164,16 @@ pub fn kernel_name() -> String {
 mod tests {
     use super::*;
     use crate::field::mul_bitwise;
-    use dice::Dice;
+    use rng::Rng;
 
-    fn random(rng: &mut Dice, len: usize) -> Vec<u8> {
+    fn random(rng: &mut Rng, len: usize) -> Vec<u8> {
         let mut bytes = vec![0; len];
         rng.fill(&mut bytes);
         bytes
     }
 
     /// A length near the end of a block or of a tile.
-    fn length(rng: &mut Dice) -> usize {
+    fn length(rng: &mut Rng) -> usize {
         (rng.pick(&[0, BLOCK, 3 * BLOCK, TILE, 2 * TILE + BLOCK]) + rng.pick(&[0, 1, 1, 2, 40])).max(1) - 1
     }
 
@@ -186,12 +186,12 @@ mod tests {
     #[test]
     fn each_kernel_combines_by_the_definition() {
         for seed in 0..300 {
-            let rng = &mut Dice::stream(seed, 0);
+            let rng = &mut Rng::stream(seed, 0);
             let (columns, rows, len) = (rng.index(7), rng.index(10), length(rng));
             let lengths: Vec<usize> = (0..columns).map(|_| length(rng)).collect();
             let buffers: Vec<Vec<u8>> = lengths.iter().map(|len| random(rng, len + 1)).collect();
             let unaligned: Vec<&[u8]> = buffers.iter().map(|buffer| &buffer[1..]).collect();
-            let mut weight = || if rng.one_in(3) { rng.below(2) as u8 } else { rng.roll() as u8 };
+            let mut weight = || if rng.one_in(3) { rng.below(2) as u8 } else { rng.next_u64() as u8 };
             let weights: Vec<Vec<u8>> = (0..rows).map(|_| (0..columns).map(|_| weight()).collect()).collect();
             let weights: Vec<&[u8]> = weights.iter().map(Vec::as_slice).collect();
             let byte = |row: &[u8], at: usize| {
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn each_kernel_adds_to_the_beginning_only() {
-        let rng = &mut Dice::stream(1, 0);
+        let rng = &mut Rng::stream(1, 0);
         for factor in 0..=255 {
             let (len, rest) = (length(rng), length(rng));
             let (input, before) = (random(rng, len), random(rng, len + rest));

@@ -58,7 +58,7 @@ impl OsdCore {
         if self.bench.is_some() {
             return Err((Errno::EBUSY, "a bench is running".to_owned()));
         }
-        let plan = Plan::new(cmd, &self.cfg.bench, self.rooms.free(store.statfs().available))?;
+        let plan = Plan::new(cmd, &self.cfg.bench, self.space.free(store.statfs().available))?;
         let data = noise(plan.block, (self.random)());
         let requester = Some(requester);
         self.bench = Some(Bench { requester, plan, data, stage: Stage::Prefill, queued: 0, in_flight: 0 });

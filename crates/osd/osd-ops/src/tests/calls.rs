@@ -92,9 +92,9 @@ fn a_writing_call_answers_shortly_and_only_who_asks() {
         let op = o.ops.remove(0);
         (o.result, op.rval, String::from_utf8_lossy(&op.out).into_owned())
     };
-    let asked = OsdFlags::RETURNVEC;
+    let flags = OsdFlags::RETURNVEC;
     assert_eq!(answer("write_return_data", b"", OsdFlags::default()), (0, 42, String::new()));
-    assert_eq!(answer("write_return_data", b"", asked), (42, 42, "you might see this".into()));
-    assert_eq!(answer("write_return_data", b"x", asked), (-22, -22, "too much input data!".into()));
-    assert_eq!(answer("write_too_much_return_data", b"", asked), (-75, -75, String::new()));
+    assert_eq!(answer("write_return_data", b"", flags), (42, 42, "you might see this".into()));
+    assert_eq!(answer("write_return_data", b"x", flags), (-22, -22, "too much input data!".into()));
+    assert_eq!(answer("write_too_much_return_data", b"", flags), (-75, -75, String::new()));
 }

@@ -20,8 +20,8 @@ pub fn main(args: Args) -> anyhow::Result<()> {
         };
         return objects::run(&args, object, command);
     };
-    let extra_words = args.command.is_some() || (args.object.is_some() && op != Op::List);
-    ensure!(!extra_words, "--op goes with no command on an object");
+    let extra_args = args.command.is_some() || (args.object.is_some() && op != Op::List);
+    ensure!(!extra_args, "--op goes with no command on an object");
     match op {
         Op::List => objects::list(&args),
         Op::ListPgs => list_pgs(&args),

@@ -252,7 +252,7 @@ impl Coder<'_> {
 mod tests {
     use super::super::striping::tests::striping;
     use super::*;
-    use dice::Dice;
+    use rng::Rng;
 
     const COLL: CollId = CollId::Meta;
 
@@ -311,22 +311,22 @@ mod tests {
 
     #[test]
     fn any_changes_leave_the_shards_that_encoding_the_whole_object_gives() {
-        let mut dice = Dice::new(43);
+        let mut rng = Rng::new(43);
         for (k, m) in [(2, 1), (2, 2), (4, 2), (5, 1), (8, 3)] {
             let (s, mut object) = (striping(k, m, 8), Vec::new());
             for _ in 0..1000 {
-                let op = |dice: &mut Dice| {
-                    let (coll, oid, off) = (COLL, HObject::MIN, dice.below(150));
-                    let len = if dice.chance(500) { dice.below(10) } else { dice.below(100) };
-                    match dice.below(10) {
+                let op = |rng: &mut Rng| {
+                    let (coll, oid, off) = (COLL, HObject::MIN, rng.below(150));
+                    let len = if rng.chance(500) { rng.below(10) } else { rng.below(100) };
+                    match rng.below(10) {
                         0 => TxnOp::Truncate { coll, oid, size: off },
                         1 | 2 => TxnOp::Zero { coll, oid, off, len },
-                        _ => write(off, (0..len).map(|_| dice.roll() as u8).collect()),
+                        _ => write(off, (0..len).map(|_| rng.next_u64() as u8).collect()),
                     }
                 };
-                let mut ops: Vec<TxnOp> = (0..dice.range(1, 3)).map(|_| op(&mut dice)).collect();
-                if dice.chance(50) {
-                    ops.insert(dice.index(ops.len() + 1), TxnOp::Remove { coll: COLL, oid: HObject::MIN });
+                let mut ops: Vec<TxnOp> = (0..rng.range(1, 3)).map(|_| op(&mut rng)).collect();
+                if rng.chance(50) {
+                    ops.insert(rng.index(ops.len() + 1), TxnOp::Remove { coll: COLL, oid: HObject::MIN });
                 }
                 change(&s, &mut object, ops);
             }

@@ -78,10 +78,10 @@ mod tests {
 
     #[test]
     fn one_wrong_byte_is_found_in_any_shard_and_named_with_two_parities() {
-        let mut dice = dice::Dice::new(7);
+        let mut rng = rng::Rng::new(7);
         for (k, m) in [(2, 1), (2, 2), (4, 2), (5, 3)] {
             let (s, mut object) = (striping(k, m, 4096), vec![0; 50_000]);
-            dice.fill(&mut object);
+            rng.fill(&mut object);
             let mut shards: Vec<Vec<u8>> = s.split(0, &object.into()).into_iter().map(Vec::from).collect();
             let inputs: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
             let rows: Vec<&[u8]> = (0..m).map(|parity| s.code.parity_row(parity)).collect();
@@ -96,7 +96,7 @@ mod tests {
                 check(&s, &digests.iter().map(|digest| &digest[..]).enumerate().collect::<Vec<_>>())
             };
             for shard in s.shards().cycle().take(50) {
-                let (at, seed) = (dice.index(shards[shard].len()), dice.roll() as u32);
+                let (at, seed) = (rng.index(shards[shard].len()), rng.next_u64() as u32);
                 assert_eq!(judge(&shards, seed), ParityCheck::Consistent);
                 shards[shard][at] ^= 4;
                 let expected = if m > 1 { ParityCheck::Wrong(shard) } else { ParityCheck::Undecided };

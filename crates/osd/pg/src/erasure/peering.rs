@@ -43,7 +43,7 @@ impl Pg {
     }
 
     /// True when the log is ahead of ours. The copy is then told to rewind, and sends its log again.
-    pub(crate) fn ask_to_rewind(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: &LogReply) -> bool {
+    pub(crate) fn request_rewind(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: &LogReply) -> bool {
         let common = self.backend.striping().and_then(|_| merge::common_with(&self.log, l.since, &l.entries));
         let Some(to) = common.filter(|common| *common < l.info.last_update) else { return false };
         // Should peering begin again meanwhile, it must not count on the entries that go.

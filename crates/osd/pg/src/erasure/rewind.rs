@@ -46,7 +46,7 @@ impl Pg {
 
     /// Adds the removal of stable records to `txn`, unless that waits for the device. Answers their number.
     fn remove_stable(&mut self, store: &dyn ObjectStore, txn: &mut Transaction) -> usize {
-        let mut stable = self.stable_to.max(self.primary.told_stable);
+        let mut stable = self.stable_to.max(self.primary.sent_stable);
         if planted!(self.cfg, UndoDroppedEarly) {
             stable = self.log.head();
         }
@@ -86,7 +86,7 @@ impl Pg {
             let newest = self.undo.names.back().map_or(to, |name| name.version);
             let name = if newest >= self.log.head() { self.undo.names.pop_back() } else { None };
             let entries = self.log.rewind_to(name.as_ref().map_or(newest, |name| name.after).max(to));
-            let mut txn = Transaction { promised: true, ..Transaction::new() };
+            let mut txn = Transaction { space_reserved: true, ..Transaction::new() };
             match name.as_ref().and_then(|name| self.undo_ops(ctx, name, &entries)) {
                 Some(ops) => {
                     txn.ops = ops;

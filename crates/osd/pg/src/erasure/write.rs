@@ -12,7 +12,7 @@ use crate::map::{Member, position};
 use crate::msg::{PgMsg, PullMiss, RepOp};
 use crate::persist::{prepare_change, prepare_logged};
 use crate::pg::Pg;
-use crate::room::Cost;
+use crate::space::Cost;
 use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use osd_ops::{ErasureEnv, ObjectInfo};
 use types::{HObject, SpgId};
@@ -82,7 +82,7 @@ pub(crate) fn shard_transaction(o: &Outcome, pgid: SpgId) -> Transaction {
     let own = usize::try_from(pgid.shard.0).ok().and_then(|position| o.shard_ops.get(position));
     let ops = o.txn.ops.iter().chain(own.into_iter().flatten());
     let ops: Vec<TxnOp> = ops.map(|op| op.clone().in_coll(CollId::Pg(pgid))).collect();
-    Transaction { read_here: o.txn.read_here, ..ops.into() }
+    Transaction { will_read: o.txn.will_read, ..ops.into() }
 }
 
 impl Pg {
@@ -90,7 +90,7 @@ impl Pg {
     /// change builds on would get wrong bytes: it becomes missing instead, and the primary hears of that.
     pub(crate) fn check_shard_change(&mut self, ctx: &mut PgCtx<'_>, primary: Member, r: &mut RepOp) {
         let Some(striping) = self.backend.striping() else { return };
-        r.txn.read_here = position(self.whoami) < striping.k || r.txn.data_bytes() < CACHED_PARITY_BYTES;
+        r.txn.will_read = position(self.whoami) < striping.k || r.txn.data_bytes() < CACHED_PARITY_BYTES;
         let clones = r.txn.ops.iter().any(|op| matches!(op, TxnOp::Clone { .. }));
         let is_removed = |e: &LogEntry| {
             !clones && r.txn.ops.iter().any(|op| matches!(op, TxnOp::Remove { oid, .. } if *oid == e.oid))

@@ -42,7 +42,7 @@ impl Pg {
             |(head, until): &(HObject, Duration)| self.blocks_backfill(ctx, head) || ctx.mono < *until;
         let targets = self.primary.backfills.iter();
         let ready = targets
-            .filter(|(o, t)| !self.is_without_room(**o, true) && !t.stuck_at.as_ref().is_some_and(stuck));
+            .filter(|(o, t)| !self.is_out_of_space(**o, true) && !t.stuck_at.as_ref().is_some_and(stuck));
         ready.map(|(peer, _)| *peer).collect()
     }
 
@@ -169,7 +169,7 @@ impl Pg {
     /// Sweeps need no reservation: they make room.
     pub(crate) fn sweep_full_targets(&mut self, ctx: &mut PgCtx<'_>) {
         for peer in self.primary.backfill_targets.clone() {
-            if self.is_without_room(peer, true) && !self.map.no_backfill() {
+            if self.is_out_of_space(peer, true) && !self.map.no_backfill() {
                 self.sweep(ctx, peer);
             }
         }

@@ -45,10 +45,10 @@ impl Pg {
         self.primary.in_recovery_step = false;
     }
     fn recovery_step(&mut self, ctx: &mut PgCtx<'_>) {
-        self.primary.without_room.retain(|_, until| *until > ctx.mono);
+        self.primary.out_of_space.retain(|_, until| *until > ctx.mono);
         self.start_urgent(ctx);
         self.sweep_full_targets(ctx);
-        let (job, receivers) = self.wanted_job(ctx);
+        let (job, receivers) = self.runnable_job(ctx);
         self.reserve(ctx, job, receivers);
         if self.send_pieces(ctx) {
             match self.primary.reservation.granted {
@@ -63,7 +63,7 @@ impl Pg {
         self.check_clean(ctx);
     }
     /// The job that could go on, and the OSDs that it sends to. A PG that cannot go on keeps no slot.
-    fn wanted_job(&mut self, ctx: &mut PgCtx<'_>) -> (Option<Job>, BTreeSet<Member>) {
+    fn runnable_job(&mut self, ctx: &mut PgCtx<'_>) -> (Option<Job>, BTreeSet<Member>) {
         let recoverable = self.next_to_recover(ctx).is_some() || !self.primary.recovering.is_empty();
         if self.map.no_recover() {
             return (None, BTreeSet::new());
@@ -83,7 +83,7 @@ impl Pg {
         let recovery = match p.reservation.granted {
             _ if !missing => 0,
             Some(Job::Recovery) => state::RECOVERING,
-            _ if p.recovering.is_empty() && copies.any(|o| self.is_without_room(*o, false)) => {
+            _ if p.recovering.is_empty() && copies.any(|o| self.is_out_of_space(*o, false)) => {
                 state::RECOVERY_TOOFULL
             }
             _ if self.missing.len() <= p.unfound.len() && !p.unfound.is_empty() && !p.reservation.waits => 0,
@@ -92,7 +92,7 @@ impl Pg {
         let backfill = match p.reservation.granted {
             _ if p.backfill_targets.is_empty() => 0,
             Some(Job::Backfill) => state::BACKFILLING,
-            _ if p.backfill_targets.iter().all(|o| self.is_without_room(*o, true)) => state::BACKFILL_TOOFULL,
+            _ if p.backfill_targets.iter().all(|o| self.is_out_of_space(*o, true)) => state::BACKFILL_TOOFULL,
             _ if missing => 0,
             _ => state::BACKFILL_WAIT,
         };
@@ -130,7 +130,7 @@ impl Pg {
             |o: &&HObject| !self.primary.recovering.contains_key(o) && !self.primary.unfound.contains(o);
         let (mut next, mut unfound) = (None, Vec::new());
         // Nothing comes here while there is no room, and what is not here cannot be sent on.
-        if !self.is_without_room(self.whoami, false) {
+        if !self.is_out_of_space(self.whoami, false) {
             for oid in self.missing.iter().map(|(o, _)| o).filter(waits) {
                 if self.source_of(oid).is_some() {
                     next = Some(oid);
@@ -144,13 +144,13 @@ impl Pg {
         drop(at_members);
         if !unfound.is_empty() {
             self.primary.unfound.extend(unfound);
-            self.look_for_unfound(ctx);
+            self.search_for_unfound(ctx);
         }
         next
     }
     /// The missing sets of those members that have room for recovery.
     fn member_missing(&self) -> impl Iterator<Item = (Member, &crate::missing::Missing)> {
-        let members = self.primary.members.iter().filter(|o| !self.is_without_room(**o, false));
+        let members = self.primary.members.iter().filter(|o| !self.is_out_of_space(**o, false));
         members.filter_map(|o| Some((*o, self.primary.peer_missing.get(o)?)))
     }
 
@@ -162,12 +162,12 @@ impl Pg {
         let Some(need) = self.missing.get(oid).map(|item| item.need) else {
             return self.start_push(oid, paid);
         };
-        if self.is_without_room(self.whoami, false) {
+        if self.is_out_of_space(self.whoami, false) {
             return;
         }
         match self.source_of(oid) {
             Some(from) => self.start_pull(oid, need, from, paid),
-            None if self.primary.unfound.insert(oid.clone()) => self.look_for_unfound(ctx),
+            None if self.primary.unfound.insert(oid.clone()) => self.search_for_unfound(ctx),
             None => {}
         }
     }
@@ -197,12 +197,12 @@ impl Pg {
         known.or_else(|| p.peer_info.iter().find(|(o, i)| usable(o, i)).map(|(o, _)| *o))
     }
     /// Objects without a known copy: strays may have them.
-    pub(crate) fn look_for_unfound(&mut self, ctx: &mut PgCtx<'_>) {
+    pub(crate) fn search_for_unfound(&mut self, ctx: &mut PgCtx<'_>) {
         if self.primary.unfound.is_empty() {
             return;
         }
         for peer in self.primary.strays.clone() {
-            if !self.primary.peer_missing.contains_key(&peer) && self.primary.asked.insert(peer) {
+            if !self.primary.peer_missing.contains_key(&peer) && self.primary.queried.insert(peer) {
                 let q = QueryLog { since: EVersion::ZERO, history: self.info.history.clone() };
                 self.send(ctx, peer, PgMsg::QueryLog(q));
             }
@@ -219,7 +219,7 @@ impl Pg {
             self.primary.strays.iter().copied().filter(|o| !self.map.is_up(o.osd)).collect();
         for peer in gone {
             self.primary.strays.remove(&peer);
-            self.primary.asked.remove(&peer);
+            self.primary.queried.remove(&peer);
             self.primary.peer_info.remove(&peer);
             self.primary.peer_missing.remove(&peer);
             self.primary.bad_sources.values_mut().for_each(|b| {

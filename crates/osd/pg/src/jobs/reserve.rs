@@ -106,24 +106,25 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return;
         }
-        if self.jobs.primary_request.as_ref().is_none_or(|known| known.told.id != r.id) {
-            let told = ReserveReply { id: r.id, granted: false };
-            self.jobs.primary_request = Some(PrimaryRequest { from, told });
+        if self.jobs.primary_request.as_ref().is_none_or(|known| known.last_reply.id != r.id) {
+            let reply = ReserveReply { id: r.id, granted: false };
+            self.jobs.primary_request = Some(PrimaryRequest { from, last_reply: reply });
         }
         ctx.reservations.remote.request(self.pgid, r.priority);
         self.report_slot(ctx);
     }
     pub(crate) fn on_release(&mut self, ctx: &mut PgCtx<'_>, r: &Release) {
-        if self.jobs.primary_request.take_if(|known| known.told.id == r.id).is_some() {
+        if self.jobs.primary_request.take_if(|known| known.last_reply.id == r.id).is_some() {
             ctx.reservations.remote.release(self.pgid);
         }
     }
     /// Tells the primary that its slot here was granted or preempted.
     pub(crate) fn report_slot(&mut self, ctx: &mut PgCtx<'_>) {
         let granted = ctx.reservations.remote.holds(self.pgid);
-        if let Some(request) = self.jobs.primary_request.as_mut().filter(|r| r.told.granted != granted) {
-            request.told.granted = granted;
-            let (to, reply) = (request.from, request.told.clone());
+        if let Some(request) = self.jobs.primary_request.as_mut().filter(|r| r.last_reply.granted != granted)
+        {
+            request.last_reply.granted = granted;
+            let (to, reply) = (request.from, request.last_reply.clone());
             self.send(ctx, to, PgMsg::ReserveReply(reply));
         }
     }

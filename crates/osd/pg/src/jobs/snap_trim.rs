@@ -5,8 +5,8 @@ use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
 use crate::persist::{MetaDelta, prepare_logged};
 use crate::pg::{Pg, PgState};
-use crate::primary_state::Then;
-use crate::room::Cost;
+use crate::primary_state::AfterCommit;
+use crate::space::Cost;
 use objstore::{Fetch, Transaction, attempt};
 use types::SnapId;
 
@@ -86,7 +86,7 @@ impl Pg {
                 return Progress::Reading;
             }
             self.primary.snap_trim.paid = false;
-            match self.submit(ctx, change, None, Cost::default(), vec![Then::SnapTrim]) {
+            match self.submit(ctx, change, None, Cost::default(), vec![AfterCommit::SnapTrim]) {
                 Ok(()) => self.primary.snap_trimming = true,
                 Err(e) => ctx.out.push(PgEffect::ClusterLog {
                     error: true,

@@ -41,7 +41,7 @@ pub(crate) struct RemoteSlot {
 pub(crate) struct PrimaryRequest {
     pub from: Member,
     /// What the primary knows.
-    pub told: ReserveReply,
+    pub last_reply: ReserveReply,
 }
 
 /// The pieces that a primary has to send or to ask for.

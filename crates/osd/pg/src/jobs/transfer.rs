@@ -316,7 +316,7 @@ impl Pg {
     /// An object of several pieces is put together under another name, and replaces the old one at the end.
     fn piece_transaction(&self, store: &dyn ObjectStore, p: &Push) -> Transaction {
         let coll = self.coll;
-        let mut txn = Transaction { promised: true, ..Transaction::new() };
+        let mut txn = Transaction { space_reserved: true, ..Transaction::new() };
         let (whole, temp) = (p.first && p.last, temp_object(self.pgid, &p.oid));
         if p.first && (!whole || self.incoming.contains_key(&p.oid)) {
             txn.push(TxnOp::Remove { coll, oid: temp.clone() });

@@ -124,8 +124,8 @@ pub(super) fn give_up(
     }
 
     let before: BTreeSet<&HObject> = stored.keys().chain(fates.keys()).collect();
-    let mut delta = tally(left.keys(), &left, &snapset, 1);
-    delta.add(&tally(before.into_iter(), &stored, &old_snapset, -1));
+    let mut delta = stats_of(left.keys(), &left, &snapset, 1);
+    delta.add(&stats_of(before.into_iter(), &stored, &old_snapset, -1));
     let Change { txn, entries, .. } = change;
     Ok(Outcome { txn, entries, delta, user_version: exec.last_user_version, ..Outcome::default() })
 }
@@ -169,7 +169,7 @@ fn keep_overlaps(old: &SnapSet, new: &mut SnapSet, same_head: bool) {
 }
 
 /// The share of `objects` in the PG's counters, as far as `infos` tell, times `sign`.
-fn tally<'a>(
+fn stats_of<'a>(
     objects: impl Iterator<Item = &'a HObject>,
     infos: &BTreeMap<HObject, ObjectInfo>,
     snapset: &SnapSet,

@@ -22,7 +22,7 @@ use crate::missing::MissingItem;
 use crate::msg::{PgMsg, QueryInfo};
 use crate::persist::MetaDelta;
 use crate::pg::{Pg, PgState};
-use crate::room::Cost;
+use crate::space::Cost;
 use family::Fate;
 use levels::StorageLevel;
 use objstore::Transaction;

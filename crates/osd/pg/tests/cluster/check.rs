@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// What a client asked for.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Ask {
+pub enum ClientRequest {
     /// Append a token (objects `a*`).
     Append(u64),
     /// Replace with a token, repeated (objects `w*`).
@@ -53,26 +53,34 @@ pub struct Before {
     acked: Vec<u64>,
 }
 impl Checker {
-    pub fn ask(&mut self, name: &str, ask: &Ask) -> Before {
+    pub fn submit(&mut self, name: &str, request: &ClientRequest) -> Before {
         let o = self.objs.entry(name.to_owned()).or_default();
-        match ask {
-            Ask::Append(t) | Ask::WriteFull(t, _) => o.issued.push(*t),
-            Ask::Delete => o.deletes_open += 1,
-            Ask::Read => {}
+        match request {
+            ClientRequest::Append(t) | ClientRequest::WriteFull(t, _) => o.issued.push(*t),
+            ClientRequest::Delete => o.deletes_open += 1,
+            ClientRequest::Read => {}
         }
         Before { floor: o.floor, prefix: o.seen.clone(), acked: o.acked.clone() }
     }
-    pub fn answer(&mut self, name: &str, ask: &Ask, b: &Before, result: i32, version: u64, data: &Bytes) {
+    pub fn answer(
+        &mut self,
+        name: &str,
+        request: &ClientRequest,
+        b: &Before,
+        result: i32,
+        version: u64,
+        data: &Bytes,
+    ) {
         let o = self.objs.get_mut(name).unwrap();
-        match ask {
-            Ask::Append(t) => {
+        match request {
+            ClientRequest::Append(t) => {
                 assert_eq!(result, 0, "{name}: append");
                 assert!(version > b.floor, "{name}: append at {version}, {} was known", b.floor);
                 o.acked.push(*t);
                 o.floor = o.floor.max(version);
                 self.acked += 1;
             }
-            Ask::WriteFull(t, _) => {
+            ClientRequest::WriteFull(t, _) => {
                 assert_eq!(result, 0, "{name}: write");
                 assert!(version > b.floor, "{name}: write {t} at {version}, {} was known", b.floor);
                 Self::content(o, name, version, *t);
@@ -80,7 +88,7 @@ impl Checker {
                 o.written = true;
                 self.acked += 1;
             }
-            Ask::Delete => {
+            ClientRequest::Delete => {
                 o.deletes_open -= 1;
                 assert!(result == 0 || result == -2, "{name}: delete {result}");
                 if result == 0 {
@@ -93,7 +101,7 @@ impl Checker {
                     // It may be an open delete of another client that made it so: then that one happened.
                 }
             }
-            Ask::Read => {
+            ClientRequest::Read => {
                 self.reads += 1;
                 if result == -2 {
                     if name.starts_with('a') {

@@ -116,7 +116,7 @@ fn wild_weather() {
 /// and `StaleCommitCounts` need a crash in a window of a few steps: 300 seeds do not meet it.)
 #[test]
 #[ignore = "the long tier runs it"]
-fn planted_bugs_are_seen() {
+fn planted_bugs_are_found() {
     use pg::Planted::*;
     let mut unseen = Vec::new();
     for bug in [
@@ -131,7 +131,7 @@ fn planted_bugs_are_seen() {
         ForgetBackfillStart,
     ] {
         let max = seeds(0).end.max(300);
-        let seen = (0..max).find(|s| {
+        let is_found = (0..max).find(|s| {
             let o = Opts {
                 osds: 5,
                 remap: true,
@@ -143,8 +143,8 @@ fn planted_bugs_are_seen() {
             };
             std::panic::catch_unwind(|| Sim::new(*s, o).run()).is_err()
         });
-        eprintln!("{bug:?}: seed {seen:?}");
-        if seen.is_none() {
+        eprintln!("{bug:?}: seed {is_found:?}");
+        if is_found.is_none() {
             unseen.push(bug);
         }
     }

@@ -98,7 +98,7 @@ impl Cluster {
             c.event(n, PgEvent::ActMap);
         }
         c.settle();
-        (0..OBJECTS).for_each(|n| c.ask(object(n), op_flags::WRITE, OsdOp::write_full(contents())));
+        (0..OBJECTS).for_each(|n| c.submit(object(n), op_flags::WRITE, OsdOp::write_full(contents())));
         c.settle();
         c
     }
@@ -111,7 +111,7 @@ impl Cluster {
                 now: Utime::ZERO + self.clock,
                 mono: self.clock,
                 leases: &mut Leases::off(),
-                rooms: &mut Rooms::off(),
+                space: &mut SpaceReservations::off(),
                 budget: &mut Budget::default(),
                 reservations: &mut self.reservations[n],
                 scrubs,
@@ -208,7 +208,7 @@ impl Cluster {
     fn primary(&self) -> usize {
         self.map.placement(PGID.pg).acting_primary.unwrap().0 as usize
     }
-    fn ask(&mut self, oid: HObject, flags: u32, op: OsdOp) {
+    fn submit(&mut self, oid: HObject, flags: u32, op: OsdOp) {
         self.tid += 1;
         let op = ClientOp {
             session: SessionId(1),
@@ -255,7 +255,7 @@ impl Cluster {
             e.put(&SnapId::HEAD);
             e.u64(max);
         });
-        self.ask(
+        self.submit(
             meta_object(PGID),
             op_flags::READ | 0x400,
             OsdOp::new(OpCode::SCRUBLS).with_data(e.finish()),
@@ -300,9 +300,9 @@ fn an_operators_deep_scrub_finds_damage_and_only_a_repair_replaces_it() {
     assert_eq!((c.state(0).as_str(), c.pg(0).scrub_record().errors()), ("active+clean+inconsistent", 4));
     let listed = [c.list("", 2), c.list("o30", 2)].concat();
     let errors: Vec<_> = listed.iter().map(|found| (found.errors, found.shard_errors())).collect();
-    let wanted =
+    let expected =
         [(0, shard_error::READ_ERROR), (object_error::DATA_DIGEST_MISMATCH, 0), (0, shard_error::MISSING)];
-    assert_eq!(errors, wanted);
+    assert_eq!(errors, expected);
 
     assert_eq!(c.scrub(Some(ScrubKind::Repair)), "1.0 repair 4 errors, 4 fixed");
     assert!((0..OBJECTS).all(|n| c.is_whole(n)));
@@ -342,22 +342,22 @@ fn a_scrub_ends_under_constant_writes_and_counts_exactly() {
     let mut c = Cluster::new();
     c.replies.clear();
     c.start(Some(ScrubKind::Deep));
-    let mut asked = 0;
+    let mut submitted = 0;
     while c.log.len() < 2 {
-        for n in [2, 37, OBJECTS + asked % 7] {
-            c.ask(
+        for n in [2, 37, OBJECTS + submitted % 7] {
+            c.submit(
                 object(n),
                 op_flags::WRITE,
                 OsdOp::extent_op(OpCode::APPEND, 0, 1, Bytes::from_static(b"+")),
             );
         }
-        asked += 1;
+        submitted += 1;
         c.steps(14);
-        assert!(asked < 500, "the scrub starves");
+        assert!(submitted < 500, "the scrub starves");
     }
     c.settle();
     assert_eq!(c.log, ["1.0 deep-scrub starts", "1.0 deep-scrub ok"]);
-    assert_eq!(c.replies.len(), 3 * asked as usize);
+    assert_eq!(c.replies.len(), 3 * submitted as usize);
 }
 
 #[test]
@@ -390,7 +390,7 @@ fn a_new_interval_ends_a_scrub_at_any_step_and_an_operators_request_stays() {
 fn a_read_that_meets_rot_is_answered_and_counted() {
     let mut c = Cluster::new();
     c.rot(3, &[0, 1]);
-    c.ask(object(3), op_flags::READ, OsdOp::read(0, 0));
+    c.submit(object(3), op_flags::READ, OsdOp::read(0, 0));
     c.settle();
     assert_eq!(c.replies.pop().unwrap().outputs[0].1, contents());
     assert_eq!((c.is_whole(3), c.state(0).as_str(), c.repairs()), (true, "active+clean", vec![1, 1, 0]));

@@ -5,15 +5,15 @@ mod erasure;
 mod jobs;
 mod lost;
 
-use crate::check::{Ask, Before, Checker, token};
+use crate::check::{Before, Checker, ClientRequest, token};
 use crate::map::{Map, Osd};
 use crate::store::CrashStore;
 use bytes::Bytes;
-use dice::Dice;
 use messages::{Message, OpCode, OsdOp};
 use objstore::{CollId, ObjectStore};
 use pg::absent::{self, Absent};
 use pg::*;
+use rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use types::{
@@ -62,7 +62,7 @@ impl Default for Opts {
 struct Packet {
     epoch: Epoch,
     msg: PgMsg,
-    to_life: Epoch,
+    to_incarnation: Epoch,
 }
 struct Node {
     alive: bool,
@@ -71,9 +71,9 @@ struct Node {
     /// Maps taken in.
     epoch: Epoch,
     /// Epoch in which this life came up; 0: not yet in the map.
-    life: Epoch,
+    incarnation: Epoch,
     /// Boots before this epoch were of an earlier life.
-    min_life: Epoch,
+    min_incarnation: Epoch,
     tokens: u64,
     held: VecDeque<(OsdId, Epoch, PgMsg)>,
     waiting_ops: VecDeque<Arc<ClientOp>>,
@@ -81,13 +81,13 @@ struct Node {
 struct Client {
     epoch: Epoch,
     tid: u64,
-    open: Vec<(Arc<ClientOp>, String, Ask, Before)>,
+    open: Vec<(Arc<ClientOp>, String, ClientRequest, Before)>,
     snapc: SnapContext,
 }
 
 pub struct Sim {
     o: Opts,
-    rng: Dice,
+    rng: Rng,
     now: u64,
     maps: Vec<Arc<Map>>,
     pending: Map,
@@ -128,8 +128,8 @@ impl Sim {
                 store: CrashStore::default(),
                 pg: None,
                 epoch: Epoch(1),
-                life: Epoch(1),
-                min_life: Epoch(1),
+                incarnation: Epoch(1),
+                min_incarnation: Epoch(1),
                 tokens: 0,
                 held: VecDeque::new(),
                 waiting_ops: VecDeque::new(),
@@ -139,7 +139,7 @@ impl Sim {
             .map(|_| Client { epoch: Epoch(1), tid: 0, open: Vec::new(), snapc: SnapContext::default() })
             .collect();
         Sim {
-            rng: Dice::new(seed.wrapping_mul(77).wrapping_add(5)),
+            rng: Rng::new(seed.wrapping_mul(77).wrapping_add(5)),
             now: 1000,
             maps: vec![Arc::new(first.clone())],
             pending: first,
@@ -197,8 +197,8 @@ impl Sim {
                 store: CrashStore::default(),
                 pg: None,
                 epoch: Epoch(0),
-                life: Epoch(0),
-                min_life: Epoch(0),
+                incarnation: Epoch(0),
+                min_incarnation: Epoch(0),
                 tokens: 0,
                 held: VecDeque::new(),
                 waiting_ops: VecDeque::new(),
@@ -208,13 +208,13 @@ impl Sim {
         let mut store = std::mem::take(&mut node.store);
         let rng = &mut self.rng;
         let r = {
-            let mut random = || rng.roll();
-            let (mut leases, mut rooms) = (Leases::off(), Rooms::off());
+            let mut random = || rng.next_u64();
+            let (mut leases, mut space) = (Leases::off(), SpaceReservations::off());
             let mut ctx = PgCtx {
                 now: Utime::from_nanos(self.now * 1_000_000),
                 mono: std::time::Duration::from_millis(self.now),
                 leases: &mut leases,
-                rooms: &mut rooms,
+                space: &mut space,
                 budget: &mut self.jobs.budgets[n],
                 reservations: &mut self.jobs.reservations[n],
                 scrubs: &mut Scrubs::default(),
@@ -261,8 +261,12 @@ impl Sim {
                 // Hints for the sender's own store do not travel.
                 assert_eq!(Message::new(&back, denc::Features::ALL), m);
                 let msg = back.body;
-                let to_life = self.map(self.nodes[n].epoch).up_from(osd);
-                self.net.entry((n as i32, osd.0)).or_default().push_back(Packet { epoch, msg, to_life });
+                let to_incarnation = self.map(self.nodes[n].epoch).up_from(osd);
+                self.net.entry((n as i32, osd.0)).or_default().push_back(Packet {
+                    epoch,
+                    msg,
+                    to_incarnation,
+                });
             }
             PgEffect::SendToPeers { peers, epoch, msg } => {
                 for peer in peers {
@@ -292,9 +296,9 @@ impl Sim {
                 self.replies.push_back((r.op.session.0 as usize, r));
             }
             PgEffect::RequestUpThru(e) => {
-                let life = self.nodes[n].life;
+                let incarnation = self.nodes[n].incarnation;
                 let o = &mut self.pending.osds[n];
-                if o.up && o.up_from == life && o.up_thru < e {
+                if o.up && o.up_from == incarnation && o.up_thru < e {
                     o.up_thru = e;
                 }
             }
@@ -328,7 +332,7 @@ impl Sim {
             | PgEffect::ClusterDebug(_)
             | PgEffect::WatchNotify { .. }
             | PgEffect::NeedLease(_)
-            | PgEffect::NeedRoom
+            | PgEffect::NeedSpace
             | PgEffect::CopyFrom { .. } => {}
         }
     }
@@ -338,7 +342,7 @@ impl Sim {
             return;
         }
         if e >= self.newest() {
-            if self.nodes[n].life == Epoch(0)
+            if self.nodes[n].incarnation == Epoch(0)
                 && !self.pending.osds[n].up
                 && !self.map(e).is_up(OsdId(n as i32))
             {
@@ -353,20 +357,20 @@ impl Sim {
             self.nodes[n].epoch = Epoch(i);
             if m.is_up(OsdId(n as i32))
                 && m.up_from(OsdId(n as i32)) == Epoch(i)
-                && i >= self.nodes[n].min_life.0
+                && i >= self.nodes[n].min_incarnation.0
             {
-                self.nodes[n].life = Epoch(i);
+                self.nodes[n].incarnation = Epoch(i);
             }
             self.event(n, PgEvent::AdvMap(m));
         }
         let m = self.map(self.nodes[n].epoch);
-        let life = self.nodes[n].life;
-        if life != Epoch(0) && !m.is_up(OsdId(n as i32)) {
+        let incarnation = self.nodes[n].incarnation;
+        if incarnation != Epoch(0) && !m.is_up(OsdId(n as i32)) {
             // Marked down although alive: as an OSD does, it asks to come up again.
-            self.nodes[n].life = Epoch(0);
-            self.nodes[n].min_life = self.newest().next();
+            self.nodes[n].incarnation = Epoch(0);
+            self.nodes[n].min_incarnation = self.newest().next();
         }
-        if self.nodes[n].life != Epoch(0) {
+        if self.nodes[n].incarnation != Epoch(0) {
             self.event(n, PgEvent::ActMap);
             for (from, epoch, msg) in std::mem::take(&mut self.nodes[n].held) {
                 self.deliver(from, n, epoch, msg);
@@ -429,7 +433,7 @@ impl Sim {
         let node = &mut self.nodes[n];
         node.alive = false;
         node.pg = None;
-        node.life = Epoch(0);
+        node.incarnation = Epoch(0);
         node.held.clear();
         node.waiting_ops.clear();
         node.store.crash();
@@ -466,8 +470,8 @@ impl Sim {
             // Up to what the OSD had seen before; more comes from the monitor.
         }
         self.nodes[n].alive = true;
-        self.nodes[n].life = Epoch(0);
-        self.nodes[n].min_life = self.newest().next();
+        self.nodes[n].incarnation = Epoch(0);
+        self.nodes[n].min_incarnation = self.newest().next();
         if self.pending.osds[n].up {
             // Nobody noticed that it was away: booting makes the monitor mark it down first.
             self.pending.osds[n].up = false;
@@ -515,19 +519,19 @@ impl Sim {
         }
         self.next_token += 1;
         let t = self.next_token;
-        let (name, ask) = match self.rng.below(10) {
-            0..=2 => (format!("a{}", self.rng.below(4)), Ask::Append(t)),
+        let (name, request) = match self.rng.below(10) {
+            0..=2 => (format!("a{}", self.rng.below(4)), ClientRequest::Append(t)),
             3..=5 => {
                 let n = if self.rng.chance(200) { 1 + self.rng.below(3000) } else { 1 + self.rng.below(8) };
-                (format!("w{}", self.rng.below(20)), Ask::WriteFull(t, n as usize))
+                (format!("w{}", self.rng.below(20)), ClientRequest::WriteFull(t, n as usize))
             }
-            6 => (format!("w{}", self.rng.below(20)), Ask::Delete),
-            7 => (format!("a{}", self.rng.below(4)), Ask::Read),
-            _ => (format!("w{}", self.rng.below(20)), Ask::Read),
+            6 => (format!("w{}", self.rng.below(20)), ClientRequest::Delete),
+            7 => (format!("a{}", self.rng.below(4)), ClientRequest::Read),
+            _ => (format!("w{}", self.rng.below(20)), ClientRequest::Read),
         };
-        self.issue_op(c, name, ask);
+        self.issue_op(c, name, request);
     }
-    fn issue_op(&mut self, c: usize, name: String, ask: Ask) {
+    fn issue_op(&mut self, c: usize, name: String, request: ClientRequest) {
         if self.rng.chance(30) && name.starts_with('w') {
             self.snap_seq += 1;
             let s = SnapId(self.snap_seq);
@@ -535,17 +539,17 @@ impl Sim {
             self.clients[c].snapc.snaps.insert(0, s);
             self.clients[c].snapc.snaps.truncate(3);
         }
-        let before = self.check.ask(&name, &ask);
-        let mut ops = match &ask {
-            Ask::Append(t) => {
+        let before = self.check.submit(&name, &request);
+        let mut ops = match &request {
+            ClientRequest::Append(t) => {
                 let data = Bytes::copy_from_slice(&token(*t));
                 vec![OsdOp::extent_op(OpCode::APPEND, 0, 8, data)]
             }
-            Ask::WriteFull(t, n) => vec![OsdOp::write_full(token(*t).repeat(*n).into())],
-            Ask::Delete => vec![OsdOp::new(OpCode::DELETE)],
-            Ask::Read => vec![OsdOp::read(0, 0)],
+            ClientRequest::WriteFull(t, n) => vec![OsdOp::write_full(token(*t).repeat(*n).into())],
+            ClientRequest::Delete => vec![OsdOp::new(OpCode::DELETE)],
+            ClientRequest::Read => vec![OsdOp::read(0, 0)],
         };
-        if matches!(ask, Ask::Append(_)) && self.o.erasure.is_none() {
+        if matches!(request, ClientRequest::Append(_)) && self.o.erasure.is_none() {
             let (k, v) = (format!("k{}", self.rng.below(300)), vec![1u8; 60]);
             let pairs: BTreeMap<Bytes, Bytes> = [(Bytes::from(k), Bytes::from(v))].into();
             ops.push(
@@ -554,7 +558,7 @@ impl Sim {
         }
         let cl = &mut self.clients[c];
         cl.tid += 1;
-        let write = ask != Ask::Read;
+        let write = request != ClientRequest::Read;
         let any = if !write && self.rng.chance(200) { op_flags::BALANCE_READS } else { 0 };
         let op = ClientOp {
             session: SessionId(c as u64),
@@ -571,7 +575,7 @@ impl Sim {
             ops,
         };
         let op = Arc::new(op);
-        cl.open.push((op.clone(), name, ask, before));
+        cl.open.push((op.clone(), name, request, before));
         self.send_op(c, op);
     }
     fn send_op(&mut self, c: usize, op: Arc<ClientOp>) {
@@ -608,7 +612,7 @@ impl Sim {
         // There are no leases here: a replica that lags does not know that it may not answer.
         let lags = self.nodes[n].epoch < self.newest();
         if op.accepts_any_copy() && (lags || self.nodes[n].pg.is_none()) {
-            self.ask_primary(op.session.0 as usize, op.tid);
+            self.resend_to_primary(op.session.0 as usize, op.tid);
         } else if op.epoch > self.nodes[n].epoch {
             self.nodes[n].waiting_ops.push_back(op);
         } else {
@@ -616,7 +620,7 @@ impl Sim {
         }
     }
     /// `EAGAIN`: a new request, without the flag.
-    fn ask_primary(&mut self, c: usize, tid: u64) {
+    fn resend_to_primary(&mut self, c: usize, tid: u64) {
         let cl = &mut self.clients[c];
         let Some(o) = cl.open.iter_mut().find(|(op, ..)| op.tid == tid) else { return };
         cl.tid += 1;
@@ -629,16 +633,16 @@ impl Sim {
     fn take_reply(&mut self) {
         let Some((c, r)) = self.replies.pop_front() else { return };
         if r.result == -11 {
-            return self.ask_primary(c, r.op.tid);
+            return self.resend_to_primary(c, r.op.tid);
         }
         let cl = &mut self.clients[c];
         let Some(i) = cl.open.iter().position(|(op, ..)| op.tid == r.op.tid) else { return };
-        let (_, name, ask, before) = cl.open.remove(i);
+        let (_, name, request, before) = cl.open.remove(i);
         if self.trace {
-            eprintln!("  {} client {c} {name} {ask:?} = {} v{}", self.now, r.result, r.user_version);
+            eprintln!("  {} client {c} {name} {request:?} = {} v{}", self.now, r.result, r.user_version);
         }
         let data = r.outputs.first().map(|(_, b)| b.clone()).unwrap_or_default();
-        self.check.answer(&name, &ask, &before, r.result, r.user_version, &data);
+        self.check.answer(&name, &request, &before, r.result, r.user_version, &data);
     }
 
     // ---- the dice ---------------------------------------------------------------------------------------
@@ -654,14 +658,14 @@ impl Sim {
         }
         // Messages and commits are the most of what happens.
         for _ in 0..self.rng.below(8) {
-            let dice = self.rng.below(73);
-            self.act(dice);
+            let roll = self.rng.below(73);
+            self.act(roll);
         }
-        let dice = self.rng.below(100);
-        self.act(dice);
+        let roll = self.rng.below(100);
+        self.act(roll);
     }
-    fn act(&mut self, dice: u64) {
-        match dice {
+    fn act(&mut self, roll: u64) {
+        match roll {
             0..=39 => {
                 let full: Vec<(i32, i32)> =
                     self.net.iter().filter(|(_, q)| !q.is_empty()).map(|(k, _)| *k).collect();
@@ -674,8 +678,8 @@ impl Sim {
                 // A process that has booted but not seen the map that says so has its address in that map
                 // already.
                 let node = &self.nodes[n];
-                let booting = node.life == Epoch(0) && p.to_life >= node.min_life;
-                if node.alive && (node.life == p.to_life || booting) {
+                let booting = node.incarnation == Epoch(0) && p.to_incarnation >= node.min_incarnation;
+                if node.alive && (node.incarnation == p.to_incarnation || booting) {
                     self.deliver(OsdId(k.0), n, p.epoch, p.msg);
                 }
             }
@@ -693,7 +697,7 @@ impl Sim {
             }
             73..=76 => {
                 let n = self.rng.below(self.nodes.len() as u64) as usize;
-                if self.nodes[n].alive && self.nodes[n].life != Epoch(0) {
+                if self.nodes[n].alive && self.nodes[n].incarnation != Epoch(0) {
                     self.event(n, PgEvent::Tick);
                 }
             }
@@ -711,7 +715,7 @@ impl Sim {
                 let k = full[self.rng.below(full.len() as u64) as usize];
                 let op = self.to_osd.get_mut(&k).unwrap().pop_front().unwrap();
                 let n = k.1 as usize;
-                if self.nodes[n].alive && self.nodes[n].life != Epoch(0) {
+                if self.nodes[n].alive && self.nodes[n].incarnation != Epoch(0) {
                     self.client_op(n, op);
                 }
             }
@@ -870,7 +874,7 @@ impl Sim {
         self.compare();
     }
     fn issue_read(&mut self, name: String) {
-        self.issue_op(0, name, Ask::Read);
+        self.issue_op(0, name, ClientRequest::Read);
     }
     fn compare(&self) {
         let m = self.map(self.newest());
@@ -914,7 +918,7 @@ impl Sim {
                 "osd.{i} alive {} epoch {} life {} queue {}",
                 n.alive,
                 n.epoch,
-                n.life,
+                n.incarnation,
                 n.store.queue.len()
             );
             if let Some(pg) = &n.pg {
@@ -932,8 +936,8 @@ impl Sim {
             s += &format!("net {a}->{b}: {}\n", q.len());
         }
         for (i, c) in self.clients.iter().enumerate() {
-            for (op, name, ask, _) in &c.open {
-                s += &format!("client {i} e{} waits for {} {name} {ask:?}\n", c.epoch, op.tid);
+            for (op, name, request, _) in &c.open {
+                s += &format!("client {i} e{} waits for {} {name} {request:?}\n", c.epoch, op.tid);
             }
         }
         s

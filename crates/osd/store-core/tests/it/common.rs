@@ -2,9 +2,9 @@
 //! step by step.
 
 use bytes::Bytes;
-use dice::Dice;
 use levels::StorageLevel;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
+use rng::Rng;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
@@ -95,11 +95,11 @@ impl Model {
             }
         }
     }
-    /// Compares all that the store answers; `dice` picks how lists are cut.
-    pub fn check(&self, s: &dyn ObjectStore, dice: &mut Dice) {
+    /// Compares all that the store answers; `rng` picks how lists are cut.
+    pub fn check(&self, s: &dyn ObjectStore, rng: &mut Rng) {
         assert_eq!(s.collections(), self.0.keys().copied().collect::<Vec<_>>());
         for (coll, objects) in &self.0 {
-            let step = 1 + dice.below(5) as usize;
+            let step = 1 + rng.below(5) as usize;
             let mut listed: Vec<HObject> = Vec::new();
             let mut start = HObject::MIN;
             loop {
@@ -114,7 +114,7 @@ impl Model {
             }
             assert_eq!(listed, objects.keys().cloned().collect::<Vec<_>>(), "objects of {coll:?}");
             for (oid, o) in objects {
-                check_object(s, *coll, oid, o, dice);
+                check_object(s, *coll, oid, o, rng);
             }
         }
     }
@@ -130,7 +130,7 @@ fn check_decoded(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj) {
     s.keep_decoded(coll, oid, Rc::new(now));
 }
 
-fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, dice: &mut Dice) {
+fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, rng: &mut Rng) {
     check_decoded(s, coll, oid, o);
     assert_eq!(s.stat(coll, oid).unwrap().size, o.data.len() as u64, "size of {oid}");
     let all = s.read(coll, oid, 0, u64::MAX).unwrap();
@@ -138,8 +138,8 @@ fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, dice
         let at = all.iter().zip(&o.data).position(|(a, b)| a != b);
         panic!("data of {oid} in {coll:?} differs at {at:?}");
     }
-    let off = dice.below(o.data.len() as u64 + 10);
-    let len = dice.below(20_000);
+    let off = rng.below(o.data.len() as u64 + 10);
+    let len = rng.below(20_000);
     let end = (off + len).min(o.data.len() as u64);
     let want = o.data.get(off as usize..end.max(off) as usize).unwrap_or(&[]);
     assert_eq!(&s.read(coll, oid, off, len).unwrap()[..], want);
@@ -166,7 +166,7 @@ fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, dice
         assert_eq!(s.getattr(coll, oid, k).unwrap().as_ref(), Some(v));
     }
     assert_eq!(s.omap_header(coll, oid).unwrap(), o.header);
-    let step = 1 + dice.below(300) as usize;
+    let step = 1 + rng.below(300) as usize;
     let mut pairs: Vec<(Bytes, Bytes)> = Vec::new();
     loop {
         let after = pairs.last().map(|p| p.0.clone());
@@ -178,7 +178,7 @@ fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, dice
         }
     }
     assert_eq!(pairs, o.omap.clone().into_iter().collect::<Vec<_>>(), "omap of {oid}");
-    let key = omap_key(dice);
+    let key = omap_key(rng);
     assert_eq!(s.omap_get(coll, oid, &key).unwrap().as_ref(), o.omap.get(&key));
 }
 
@@ -190,13 +190,13 @@ pub fn object(n: u64) -> HObject {
 pub fn pg(n: u32) -> CollId {
     CollId::Pg(SpgId::replicated(PgId::new(1, n)))
 }
-fn omap_key(dice: &mut Dice) -> Bytes {
-    Bytes::from(format!("key{:05}", dice.below(400)))
+fn omap_key(rng: &mut Rng) -> Bytes {
+    Bytes::from(format!("key{:05}", rng.below(400)))
 }
-pub fn noise(dice: &mut Dice, n: u64) -> Bytes {
+pub fn noise(rng: &mut Rng, n: u64) -> Bytes {
     let mut v = Vec::with_capacity(n as usize + 8);
     while (v.len() as u64) < n {
-        v.extend_from_slice(&dice.roll().to_le_bytes());
+        v.extend_from_slice(&rng.next_u64().to_le_bytes());
     }
     v.truncate(n as usize);
     v.into()
@@ -219,57 +219,57 @@ pub fn counted(s: &dyn ObjectStore) -> u64 {
 const OBJECTS: u64 = 9;
 const OBJECT_BYTES: u64 = 700_000;
 
-fn range(dice: &mut Dice) -> (u64, u64) {
-    let off = dice.below(OBJECT_BYTES);
-    let (off, len) = match dice.below(6) {
-        0 => (off, dice.below(100)),
-        1 => (off, dice.below(10_000)),
-        2 | 3 => (off & !4095, 4096 * (1 + dice.below(3))),
-        4 => (off & !4095, 65_536 + 4096 * dice.below(30)),
-        _ => (off, dice.below(200_000)),
+fn range(rng: &mut Rng) -> (u64, u64) {
+    let off = rng.below(OBJECT_BYTES);
+    let (off, len) = match rng.below(6) {
+        0 => (off, rng.below(100)),
+        1 => (off, rng.below(10_000)),
+        2 | 3 => (off & !4095, 4096 * (1 + rng.below(3))),
+        4 => (off & !4095, 65_536 + 4096 * rng.below(30)),
+        _ => (off, rng.below(200_000)),
     };
     (off, len.min(OBJECT_BYTES - off.min(OBJECT_BYTES)))
 }
 
 /// A random transaction that is right for the model's state; the model is updated by the caller.
-pub fn random_txn(dice: &mut Dice, model: &Model) -> Transaction {
+pub fn random_txn(rng: &mut Rng, model: &Model) -> Transaction {
     let mut t = Transaction::new();
     let mut m = model.clone();
-    for _ in 0..1 + dice.below(4) {
-        let coll = pg(dice.below(2) as u32);
+    for _ in 0..1 + rng.below(4) {
+        let coll = pg(rng.below(2) as u32);
         let one = |op: TxnOp| Transaction::from(vec![op]);
-        let oid = object(dice.below(OBJECTS));
+        let oid = object(rng.below(OBJECTS));
         let there = |m: &Model, o: &HObject| m.0[&coll].contains_key(o);
-        let step = match dice.below(34) {
+        let step = match rng.below(34) {
             0..=8 => {
-                let (off, len) = range(dice);
-                one(TxnOp::Write { coll, oid, off, data: noise(dice, len) })
+                let (off, len) = range(rng);
+                one(TxnOp::Write { coll, oid, off, data: noise(rng, len) })
             }
             9 | 10 => {
-                let (off, len) = range(dice);
+                let (off, len) = range(rng);
                 one(TxnOp::Zero { coll, oid, off, len })
             }
-            11 | 12 => one(TxnOp::Truncate { coll, oid, size: range(dice).0 }),
+            11 | 12 => one(TxnOp::Truncate { coll, oid, size: range(rng).0 }),
             13 => one(TxnOp::Remove { coll, oid }),
             14 | 15 => {
-                let dst = object(dice.below(OBJECTS));
+                let dst = object(rng.below(OBJECTS));
                 if !there(&m, &oid) {
                     continue;
                 }
                 one(TxnOp::Clone { coll, src: oid, dst })
             }
             16 | 17 => {
-                let dst = object(dice.below(OBJECTS));
+                let dst = object(rng.below(OBJECTS));
                 if !there(&m, &oid) {
                     continue;
                 }
-                let (src_off, len) = range(dice);
-                let dst_off = if dice.one_in(2) { src_off } else { range(dice).0 };
+                let (src_off, len) = range(rng);
+                let dst_off = if rng.one_in(2) { src_off } else { range(rng).0 };
                 let len = len.min(OBJECT_BYTES - dst_off.min(OBJECT_BYTES));
                 one(TxnOp::CloneRange { coll, src: oid, dst, src_off, len, dst_off })
             }
             18 => {
-                let dst = object(dice.below(OBJECTS));
+                let dst = object(rng.below(OBJECTS));
                 if !there(&m, &oid) {
                     continue;
                 }
@@ -277,35 +277,35 @@ pub fn random_txn(dice: &mut Dice, model: &Model) -> Transaction {
             }
             19 => one(TxnOp::Touch { coll, oid }),
             20..=22 => {
-                let n = 1 + dice.below(500);
-                let value = noise(dice, n);
-                let name = Bytes::from(format!("a{}", dice.below(4)));
+                let n = 1 + rng.below(500);
+                let value = noise(rng, n);
+                let name = Bytes::from(format!("a{}", rng.below(4)));
                 one(TxnOp::SetAttr { coll, oid, name, value })
             }
-            23 => one(TxnOp::RmAttr { coll, oid, name: Bytes::from(format!("a{}", dice.below(4))) }),
+            23 => one(TxnOp::RmAttr { coll, oid, name: Bytes::from(format!("a{}", rng.below(4))) }),
             24..=27 => {
-                let pairs = (0..dice.below(60))
+                let pairs = (0..rng.below(60))
                     .map(|_| {
-                        let n = dice.below(if dice.clone().one_in(20) { 9000 } else { 120 });
-                        (omap_key(dice), noise(dice, n))
+                        let n = rng.below(if rng.clone().one_in(20) { 9000 } else { 120 });
+                        (omap_key(rng), noise(rng, n))
                     })
                     .collect();
                 one(TxnOp::OmapSet { coll, oid, pairs })
             }
             28 => {
-                let keys = (0..dice.below(30)).map(|_| omap_key(dice)).collect();
+                let keys = (0..rng.below(30)).map(|_| omap_key(rng)).collect();
                 one(TxnOp::OmapRm { coll, oid, keys })
             }
             29 | 30 => {
-                let (a, b) = (omap_key(dice), omap_key(dice));
+                let (a, b) = (omap_key(rng), omap_key(rng));
                 one(TxnOp::OmapRmRange { coll, oid, first: a.clone().min(b.clone()), last: a.max(b) })
             }
             31 => one(TxnOp::OmapClear { coll, oid }),
             32 => {
-                let header = noise(dice, 40);
+                let header = noise(rng, 40);
                 one(TxnOp::OmapSetHeader { coll, oid, header })
             }
-            _ if dice.one_in(4) => {
+            _ if rng.one_in(4) => {
                 Transaction::from(vec![TxnOp::RemoveColl { coll }, TxnOp::CreateColl { coll }])
             }
             _ => continue,
@@ -379,34 +379,34 @@ impl World {
         w
     }
     /// The same at format level 2, with a kernel's cache that has half of all reads.
-    pub fn raised(mut self, dice: &mut Dice) -> World {
+    pub fn raised(mut self, rng: &mut Rng) -> World {
         self.dev.set_hit_rate(128);
         self.store.raise_level(StorageLevel::V2);
-        self.settle(dice);
+        self.settle(rng);
         self
     }
     /// The same at format level 3, with a db device.
-    pub fn with_db(mut self, bytes: u64, dice: &mut Dice) -> World {
+    pub fn with_db(mut self, bytes: u64, rng: &mut Rng) -> World {
         self.dev.replace_db(bytes);
         self.store.raise_level(StorageLevel::V3);
-        self.raised(dice)
+        self.raised(rng)
     }
     /// As it is for even seeds, and raised for odd ones.
-    pub fn at_level_of(self, seed: u64, dice: &mut Dice) -> World {
-        if seed.is_multiple_of(2) { self } else { self.raised(dice) }
+    pub fn at_level_of(self, seed: u64, rng: &mut Rng) -> World {
+        if seed.is_multiple_of(2) { self } else { self.raised(rng) }
     }
-    pub fn checkpoint(&mut self, dice: &mut Dice) {
+    pub fn checkpoint(&mut self, rng: &mut Rng) {
         self.store.request_checkpoint();
-        self.settle(dice);
+        self.settle(rng);
     }
     /// Repeats an attempt until nothing misses, while the devices go on. Answers the number of rounds, too.
-    pub fn fetch<T>(&mut self, fetch: &mut Fetch, dice: &mut Dice, reads: impl Fn(&Store) -> T) -> (T, u32) {
+    pub fn fetch<T>(&mut self, fetch: &mut Fetch, rng: &mut Rng, reads: impl Fn(&Store) -> T) -> (T, u32) {
         for round in 1.. {
             if let Some(result) = objstore::attempt(&self.store, fetch, || reads(&self.store)) {
                 return (result, round);
             }
             while fetch.is_pending() {
-                assert!(self.step(dice), "a pending fetch has a read in flight");
+                assert!(self.step(rng), "a pending fetch has a read in flight");
             }
         }
         unreachable!()
@@ -417,7 +417,7 @@ impl World {
     pub fn queue(&mut self, mut t: Transaction) -> Result<(), StoreError> {
         let n = self.models.len() as u64;
         t.push(counter_op(n));
-        t.read_here = n.is_multiple_of(2);
+        t.will_read = n.is_multiple_of(2);
         let mut m = self.now().clone();
         m.apply(&t);
         self.store.queue(t, CommitToken(n))?;
@@ -438,14 +438,14 @@ impl World {
         }
     }
     /// Runs one step of one lane. False when there is nothing to do.
-    pub fn step(&mut self, dice: &mut Dice) -> bool {
+    pub fn step(&mut self, rng: &mut Rng) -> bool {
         self.poll();
-        if !self.reads.is_empty() && (dice.one_in(2) || self.lanes.iter().all(Option::is_none)) {
-            let request = self.reads.swap_remove(dice.below(self.reads.len() as u64) as usize);
+        if !self.reads.is_empty() && (rng.one_in(2) || self.lanes.iter().all(Option::is_none)) {
+            let request = self.reads.swap_remove(rng.below(self.reads.len() as u64) as usize);
             self.store.handle_read_done(self.dev.read(&request));
             return true;
         }
-        let first = usize::from(dice.below(10) >= self.bias);
+        let first = usize::from(rng.below(10) >= self.bias);
         for lane in [first, 1 - first] {
             let Some((id, steps)) = &mut self.lanes[lane] else { continue };
             let id = *id;
@@ -458,21 +458,21 @@ impl World {
         }
         false
     }
-    pub fn settle(&mut self, dice: &mut Dice) {
-        while self.step(dice) {}
+    pub fn settle(&mut self, rng: &mut Rng) {
+        while self.step(rng) {}
     }
     /// Opens what a crash here leaves, and checks it.
-    pub fn check_crash(&self, dice: &mut Dice) -> (SimDevice, Store, u64) {
-        let dev = self.dev.crashed(dice);
+    pub fn check_crash(&self, rng: &mut Rng) -> (SimDevice, Store, u64) {
+        let dev = self.dev.crashed(rng);
         let store = Store::open(Box::new(dev.clone()), self.config.clone()).unwrap();
         let n = counted(&store);
         assert!(n >= self.durable, "transaction {} was durable, {n} came back", self.durable);
-        self.models[n as usize].check(&store, dice);
+        self.models[n as usize].check(&store, rng);
         (dev, store, n)
     }
     /// Goes on from a crash.
-    pub fn crash(&mut self, dice: &mut Dice) {
-        let (dev, store, n) = self.check_crash(dice);
+    pub fn crash(&mut self, rng: &mut Rng) {
+        let (dev, store, n) = self.check_crash(rng);
         self.dev = dev;
         self.store = store;
         self.lanes = [None, None];

@@ -3,8 +3,8 @@
 
 use crate::common::{World, noise, object, pg, small_config};
 use bytes::Bytes;
-use dice::Dice;
 use objstore::{ObjectStore, Transaction, TxnOp};
+use rng::Rng;
 
 fn key(n: u64) -> Bytes {
     Bytes::from(format!("{n:08}-{}", "k".repeat((n % 90) as usize)))
@@ -12,12 +12,12 @@ fn key(n: u64) -> Bytes {
 
 #[test]
 fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
-    let mut dice = Dice::new(21);
+    let mut rng = Rng::new(21);
     let mut w = World::new(64 << 20, 2 << 20, small_config());
     for round in 0..24u64 {
         let grow = round < 12;
         if round == 6 {
-            w = w.raised(&mut dice);
+            w = w.raised(&mut rng);
         }
         for part in 0..6 {
             let (coll, oid) = (pg((part % 2) as u32), object(part));
@@ -25,40 +25,40 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
             if grow {
                 let pairs = (0..500)
                     .map(|_| {
-                        let n = dice.below(90);
-                        (key(dice.below(30_000)), noise(&mut dice, n))
+                        let n = rng.below(90);
+                        (key(rng.below(30_000)), noise(&mut rng, n))
                     })
                     .collect();
                 t.push(TxnOp::OmapSet { coll, oid, pairs });
                 for _ in 0..60 {
-                    let oid = object(100 + dice.below(3000));
-                    let value = noise(&mut dice, 150);
+                    let oid = object(100 + rng.below(3000));
+                    let value = noise(&mut rng, 150);
                     t.push(TxnOp::SetAttr { coll, oid, name: Bytes::from_static(b"_"), value });
                 }
             } else {
-                let first = dice.below(30_000);
-                let last = key(first + dice.below(6000));
+                let first = rng.below(30_000);
+                let last = key(first + rng.below(6000));
                 t.push(TxnOp::OmapRmRange { coll, oid: oid.clone(), first: key(first), last });
-                let keys = (0..200).map(|_| key(dice.below(30_000))).collect();
+                let keys = (0..200).map(|_| key(rng.below(30_000))).collect();
                 t.push(TxnOp::OmapRm { coll, oid: oid.clone(), keys });
                 if round == 20 && part == 3 {
                     t.push(TxnOp::Remove { coll, oid });
                 }
                 for _ in 0..150 {
-                    t.push(TxnOp::Remove { coll, oid: object(100 + dice.below(3000)) });
+                    t.push(TxnOp::Remove { coll, oid: object(100 + rng.below(3000)) });
                 }
             }
             w.queue(t).unwrap();
         }
-        w.settle(&mut dice);
+        w.settle(&mut rng);
         if round % 3 == 2 {
             for _ in 0..2 {
                 w.store.request_checkpoint();
-                w.settle(&mut dice);
+                w.settle(&mut rng);
             }
-            w.now().clone().check(&w.store, &mut dice);
+            w.now().clone().check(&w.store, &mut rng);
             let before = w.store.statfs();
-            w.crash(&mut dice);
+            w.crash(&mut rng);
             assert_eq!(w.store.statfs(), before, "round {round}");
         }
     }
@@ -67,11 +67,11 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
     w.queue(all.to_vec().into()).unwrap();
     for _ in 0..2 {
         w.store.request_checkpoint();
-        w.settle(&mut dice);
+        w.settle(&mut rng);
     }
     let left = w.store.statfs();
     assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 120_000, "{left:?}");
-    w.crash(&mut dice);
+    w.crash(&mut rng);
 }
 
 #[test]

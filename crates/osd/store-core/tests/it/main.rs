@@ -3,8 +3,8 @@
 mod common;
 mod crash;
 mod faults;
+mod free_space;
 mod hard_disk;
 mod index;
 mod large_disks;
 mod pacing;
-mod room;

@@ -1,20 +1,20 @@
 //! Checkpoints beside a steady load keep to their schedule.
 
 use crate::common::{World, noise, object, pg};
-use dice::Dice;
 use objstore::{CommitToken, ObjectStore, TxnOp};
+use rng::Rng;
 use store_core::{StoreConfig, Urgency};
 
 /// One write at a time makes records of twice its size, so the journal fills before the memory does.
 #[test]
 fn a_journal_of_single_writes_never_hurries_its_checkpoints() {
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     let World { dev, mut store, .. } =
-        World::new(256 << 20, 16 << 20, StoreConfig::default()).raised(&mut dice);
+        World::new(256 << 20, 16 << 20, StoreConfig::default()).raised(&mut rng);
     let mut checkpoints = 0;
     for n in 0..6000 {
-        let (oid, off) = (object(dice.below(16)), dice.below(1024) * 4096);
-        let write = TxnOp::Write { coll: pg(0), oid, off, data: noise(&mut dice, 4096) };
+        let (oid, off) = (object(rng.below(16)), rng.below(1024) * 4096);
+        let write = TxnOp::Write { coll: pg(0), oid, off, data: noise(&mut rng, 4096) };
         store.queue(vec![write].into(), CommitToken(n)).unwrap();
         let record = store.poll_record().expect("no commit waits for a checkpoint");
         store.handle_io_done(dev.run(&record));

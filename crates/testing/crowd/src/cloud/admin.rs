@@ -9,7 +9,7 @@ use cloud_api::identity::views::{self as identity, Role};
 use cloud_api::image::views::Image;
 use cloud_api::network::networks::Network;
 use cloud_api::network::subnets::Subnet;
-use cloud_client::{Api, Auth, Login, Named, Transport, connect};
+use cloud_client::{Api, Auth, Named, Openrc, Transport, connect};
 use serde_json::json;
 use std::path::Path;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The administrator of an `openrc`.
 pub struct Admin {
-    login: Login,
+    login: Openrc,
     pub api: Api,
 }
 
@@ -34,13 +34,13 @@ pub struct Project {
 }
 
 /// It has connections of its own and keeps them, as an agent with TLS does.
-fn new_transport(login: &Login) -> anyhow::Result<Rc<dyn Transport>> {
+fn new_transport(login: &Openrc) -> anyhow::Result<Rc<dyn Transport>> {
     Ok(Rc::new(connect(login.server()?.1, login.ca(), TIMEOUT)?.keeping_connections()))
 }
 
 impl Admin {
     pub async fn log_in(openrc: &str) -> anyhow::Result<Admin> {
-        let login = Login::read(Path::new(openrc))?;
+        let login = Openrc::read(Path::new(openrc))?;
         let api = Api::open(new_transport(&login)?, login.auth()?).await?;
         Ok(Admin { login, api })
     }

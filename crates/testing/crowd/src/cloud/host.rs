@@ -5,7 +5,7 @@ use super::admin::Admin;
 use anyhow::ensure;
 use cloud_client::{Api, Method, Request};
 use host_state::sync::{HEARTBEAT_INTERVAL, SyncRequest, SyncResponse};
-use host_state::{Facts, Seen, Told};
+use host_state::{AgentReport, Facts, ObservedServer};
 use http_core::Answer;
 use levels::{CloudLevel, Level};
 use std::cell::Cell;
@@ -66,7 +66,7 @@ impl Host {
             hypervisor: "QEMU".into(),
             ..Facts::default()
         };
-        host.report(&Told { host: Some(facts), ..Told::default() }).await?;
+        host.report(&AgentReport { host: Some(facts), ..AgentReport::default() }).await?;
         Ok(host)
     }
 
@@ -81,8 +81,8 @@ impl Host {
         Ok(response)
     }
 
-    async fn report(&self, told: &Told) -> anyhow::Result<()> {
-        self.post("told", serde_json::to_vec(told)?).await.map(drop)
+    async fn report(&self, report: &AgentReport) -> anyhow::Result<()> {
+        self.post("told", serde_json::to_vec(report)?).await.map(drop)
     }
 
     /// Polls, and sends heartbeats, for ever.
@@ -95,7 +95,7 @@ impl Host {
         };
         let heartbeats = async {
             loop {
-                self.note(self.report(&Told::default()).await).await;
+                self.note(self.report(&AgentReport::default()).await).await;
                 sleep(HEARTBEAT_INTERVAL).await;
             }
         };
@@ -122,13 +122,13 @@ impl Host {
         };
         if let Some(local) = &update.local.content {
             let changed = local.servers.iter().filter_map(|part| part.content.as_ref());
-            let told = Told {
-                servers: changed.map(Seen::as_desired).collect(),
+            let report = AgentReport {
+                servers: changed.map(ObservedServer::as_desired).collect(),
                 wired: Some(local.plan.ports.iter().map(|port| port.id.clone()).collect()),
-                ..Told::default()
+                ..AgentReport::default()
             };
-            self.report(&told).await?;
-            let new = told.servers.into_iter().filter(|server| applied.running.insert(server.id.clone()));
+            self.report(&report).await?;
+            let new = report.servers.into_iter().filter(|server| applied.running.insert(server.id.clone()));
             add(&self.counters.servers, new.count());
             applied.servers = local.servers.iter().map(|part| part.generation).collect();
         }

@@ -34,7 +34,7 @@ const STALL: Duration = Duration::from_secs(120);
 const QUIET: Duration = Duration::from_millis(300);
 /// The same between two single creates.
 const BRIEFLY_QUIET: Duration = Duration::from_millis(50);
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 struct Crowd {
     admin: Admin,
@@ -48,7 +48,7 @@ struct Crowd {
 pub async fn serve(openrc: String) -> anyhow::Result<()> {
     let admin = Admin::log_in(&openrc).await?;
     let mut crowd = Crowd { admin, counters: Rc::default(), projects: 0, servers: 0, last: None };
-    crate::control::answer_lines(async |order| crowd.obey(order).await).await
+    crate::control::answer_lines(async |command| crowd.handle_command(command).await).await
 }
 
 async fn timed<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<f64> {
@@ -83,23 +83,23 @@ async fn page_time<R: Resource>(api: &Api, filter: Query<'_>, is_first: bool) ->
 }
 
 /// Waits until a counter has reached a number.
-async fn reach(what: &str, counter: impl Fn() -> usize, wanted: usize) -> anyhow::Result<()> {
+async fn reach(what: &str, counter: impl Fn() -> usize, target: usize) -> anyhow::Result<()> {
     let (mut last, mut since) = (counter(), Instant::now());
-    while last < wanted {
-        tokio::time::sleep(LOOK).await;
+    while last < target {
+        tokio::time::sleep(POLL_INTERVAL).await;
         if counter() != last {
             (last, since) = (counter(), Instant::now());
         }
-        ensure!(since.elapsed() < STALL, "only {last} of {wanted} {what}");
+        ensure!(since.elapsed() < STALL, "only {last} of {target} {what}");
     }
     Ok(())
 }
 
 impl Crowd {
-    async fn obey(&mut self, order: &Value) -> anyhow::Result<Value> {
-        let count = |name: &str| order[name].as_u64().map(|n| n as usize).context("a number is missing");
+    async fn handle_command(&mut self, command: &Value) -> anyhow::Result<Value> {
+        let count = |name: &str| command[name].as_u64().map(|n| n as usize).context("a number is missing");
         let bytes = self.counters.bytes.get();
-        let mut answer = match order["do"].as_str().unwrap_or_default() {
+        let mut answer = match command["do"].as_str().unwrap_or_default() {
             "join" => json!({"ms": timed(self.join(count("hosts")?)).await?}),
             "fill" => json!({"ms": timed(self.fill(count("projects")?)).await?}),
             "batch" => self.batch().await?,

@@ -18,12 +18,12 @@ pub struct Handle {
 
 /// A name in a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct DirEntry {
     pub dir: Handle,
     pub name: u8,
 }
 
-impl Place {
+impl DirEntry {
     pub fn key(self) -> Key {
         Key::Name(self.dir.node, self.name)
     }
@@ -41,19 +41,19 @@ pub struct SnapPath {
 
 #[derive(Clone, Debug)]
 pub enum Call {
-    Lookup(Place),
+    Lookup(DirEntry),
     /// The attributes that these caps cover.
     Stat(Handle, Caps),
     /// By number, as an NFS server does.
     Find(Handle),
     Readdir(Handle),
     /// Makes a file, and opens it for writing.
-    Create(Place, Node),
-    Mkdir(Place, Node),
-    Link(Handle, Place),
-    Unlink(Place),
-    Rmdir(Place),
-    Rename(Place, Place),
+    Create(DirEntry, Node),
+    Mkdir(DirEntry, Node),
+    Link(Handle, DirEntry),
+    Unlink(DirEntry),
+    Rmdir(DirEntry),
+    Rename(DirEntry, DirEntry),
     Chmod(Handle, u64),
     SetXattr(Handle, u64),
     SetLayout(Handle, Layout),
@@ -76,14 +76,14 @@ impl Call {
     /// The inodes that the client keeps until the call is safe.
     pub fn handles(&self) -> [Handle; 2] {
         match self {
-            Call::Link(target, place) => [*target, place.dir],
+            Call::Link(target, entry) => [*target, entry.dir],
             Call::Rename(from, to) => [from.dir, to.dir],
             Call::StatSnapshot(path) | Call::ReaddirSnapshot(path) => [path.dir; 2],
-            Call::Lookup(place)
-            | Call::Create(place, _)
-            | Call::Mkdir(place, _)
-            | Call::Unlink(place)
-            | Call::Rmdir(place) => [place.dir; 2],
+            Call::Lookup(entry)
+            | Call::Create(entry, _)
+            | Call::Mkdir(entry, _)
+            | Call::Unlink(entry)
+            | Call::Rmdir(entry) => [entry.dir; 2],
             Call::Stat(handle, _)
             | Call::Find(handle)
             | Call::Readdir(handle)
@@ -102,14 +102,14 @@ impl Call {
     }
 
     /// The names that it changes.
-    pub fn places(&self) -> Vec<Place> {
+    pub fn entries(&self) -> Vec<DirEntry> {
         match *self {
             Call::Rename(from, to) => vec![from, to],
-            Call::Create(place, _)
-            | Call::Mkdir(place, _)
-            | Call::Link(_, place)
-            | Call::Unlink(place)
-            | Call::Rmdir(place) => vec![place],
+            Call::Create(entry, _)
+            | Call::Mkdir(entry, _)
+            | Call::Link(_, entry)
+            | Call::Unlink(entry)
+            | Call::Rmdir(entry) => vec![entry],
             _ => Vec::new(),
         }
     }

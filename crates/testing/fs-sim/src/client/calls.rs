@@ -19,7 +19,7 @@ impl Client {
         let inode = self.inodes.get(&call.handles()[0].ino)?;
         let name = |name| Some((Key::Name(inode.node, name), self.cached_name(inode, name)?));
         match *call {
-            Call::Lookup(place) => Some(vec![name(place.name)?]),
+            Call::Lookup(entry) => Some(vec![name(entry.name)?]),
             Call::Readdir(_) => (0..NAMES).map(name).collect(),
             Call::Stat(_, mask) => self.issued(inode).contains(mask).then(|| inode.values(mask)),
             _ => None,

@@ -13,5 +13,5 @@ mod requests;
 mod session;
 mod state;
 
-pub use call::{Call, CallId, Handle, Outcome, Output, Place, SnapPath};
+pub use call::{Call, CallId, DirEntry, Handle, Outcome, Output, SnapPath};
 pub use state::Client;

@@ -42,8 +42,8 @@ impl Client {
         self.take_trace(&request, &trace);
         let (id, target) = (request.id, trace.target.as_ref());
         match (&request.call, target) {
-            (Call::Lookup(place), _) if reply.result == Errno::ENOENT.negated() => {
-                self.succeed(id, vec![(place.key(), 0)]);
+            (Call::Lookup(entry), _) if reply.result == Errno::ENOENT.negated() => {
+                self.succeed(id, vec![(entry.key(), 0)]);
             }
             _ if reply.result < 0 => self.refuse(id, Errno::new(-reply.result)),
             (Call::Readdir(_) | Call::ReaddirSnapshot(_), Some(dir)) => {
@@ -74,7 +74,7 @@ impl Client {
         reply: &MClientReply,
     ) -> Result<Values, DencError> {
         match (call, target) {
-            (Call::Lookup(place), Some(stat)) => return Ok(vec![(place.key(), stat.gid.into())]),
+            (Call::Lookup(entry), Some(stat)) => return Ok(vec![(entry.key(), stat.gid.into())]),
             (Call::Stat(_, mask), Some(stat)) => return Ok(self.inodes[&stat.ino].values(*mask)),
             (Call::StatSnapshot(_), Some(stat)) => {
                 return Ok(Attributes::of(stat).values(stat.gid, Caps::ANY_SHARED));
@@ -112,9 +112,9 @@ impl Client {
         target.inspect(|stat| self.take_inode(stat));
         let Some(dentry) = trace.dentry.as_ref().filter(|dentry| is_head(&&dentry.dir)) else {
             // The client cannot tell what became of the names.
-            for place in request.call.places() {
-                let dir = self.inode(place.dir.ino);
-                dir.names.remove(&place.name);
+            for entry in request.call.entries() {
+                let dir = self.inode(entry.dir.ino);
+                dir.names.remove(&entry.name);
                 dir.lose_completeness();
             }
             // A real client has looked a name up before it removes it, and has given up that inode's `Ls`.

@@ -1,6 +1,6 @@
 //! A client's requests: their messages, the caps that they give up, and sending them again.
 
-use super::call::{Call, CallId, Place, SnapPath};
+use super::call::{Call, CallId, DirEntry, SnapPath};
 use super::inode::XATTR;
 use super::session::LOCK_OWNER;
 use super::state::{Client, Request};
@@ -21,8 +21,8 @@ pub fn name_index(text: &[u8]) -> Option<u8> {
     std::str::from_utf8(text).ok()?.strip_prefix('n')?.parse().ok()
 }
 
-fn place_path(place: Place) -> FilePath {
-    FilePath::new(place.dir.ino, name_text(place.name))
+fn entry_path(entry: DirEntry) -> FilePath {
+    FilePath::new(entry.dir.ino, name_text(entry.name))
 }
 
 fn snapshot_path(path: &SnapPath) -> FilePath {
@@ -45,13 +45,13 @@ impl Client {
             ..Default::default()
         };
         match call {
-            Call::Lookup(place) => m.path = place_path(*place),
+            Call::Lookup(entry) => m.path = entry_path(*entry),
             Call::Mksnap(_, serial) | Call::Rmsnap(_, serial) => m.path.path = format!("/{serial}").into(),
             Call::StatSnapshot(path) | Call::ReaddirSnapshot(path) => m.path = snapshot_path(path),
             _ => {}
         }
-        if let Some(place) = call.places().pop() {
-            (m.path, m.flags) = (place_path(place), RequestFlags::WANT_DENTRY);
+        if let Some(entry) = call.entries().pop() {
+            (m.path, m.flags) = (entry_path(entry), RequestFlags::WANT_DENTRY);
         }
         m.op = match *call {
             Call::Lookup(_) => Op::Lookup(Caps::NONE),
@@ -79,7 +79,7 @@ impl Client {
             Call::Unlink(_) => Op::Unlink,
             Call::Rmdir(_) => Op::Rmdir,
             Call::Rename(from, _) => {
-                m.path2 = place_path(from);
+                m.path2 = entry_path(from);
                 Op::Rename
             }
             Call::Chmod(_, mode) => Op::Setattr(SetattrArgs {
@@ -169,15 +169,15 @@ impl Client {
     /// Gives up the caps and leases that the MDS would revoke for this call.
     fn releases_for(&mut self, call: &Call) -> Vec<Release> {
         let mut releases = Vec::new();
-        for place in call.places() {
-            let Some(mut release) = self.release(place.dir.ino, Caps::FILE_SHARED, Caps::FILE_EXCL) else {
+        for entry in call.entries() {
+            let Some(mut release) = self.release(entry.dir.ino, Caps::FILE_SHARED, Caps::FILE_EXCL) else {
                 continue;
             };
-            let dentry = self.inode(place.dir.ino).names.get_mut(&place.name);
+            let dentry = self.inode(entry.dir.ino).names.get_mut(&entry.name);
             let (target, lease) =
                 dentry.map(|dentry| (dentry.target, dentry.lease.take())).unwrap_or_default();
             if let Some(lease) = lease {
-                (release.name, release.name_seq) = (name_text(place.name).into(), lease.seq);
+                (release.name, release.name_seq) = (name_text(entry.name).into(), lease.seq);
             }
             releases.push(release);
             if matches!(call, Call::Unlink(_) | Call::Rename(..)) {

@@ -8,7 +8,7 @@ const SSE: &str = "x-amz-server-side-encryption";
 
 fn data(length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length];
-    dice::Dice::new(1).fill(&mut bytes);
+    rng::Rng::new(1).fill(&mut bytes);
     bytes
 }
 

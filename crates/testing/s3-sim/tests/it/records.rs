@@ -1,18 +1,18 @@
 //! A quick run of the store's fuzz target.
 
-use dice::Dice;
+use rng::Rng;
 use s3_store::fuzz::{fuzz_records, samples};
 
 #[test]
 fn no_damaged_record_panics() {
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     for sample in samples() {
         fuzz_records(&sample);
         for at in 0..sample.len() {
             fuzz_records(&sample[..at]);
 
             let mut changed = sample.clone();
-            changed[at] = dice.roll() as u8;
+            changed[at] = rng.next_u64() as u8;
             fuzz_records(&changed);
 
             // The largest number, in whichever field begins here.

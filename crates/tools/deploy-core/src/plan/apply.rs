@@ -1,9 +1,9 @@
 //! The plan of `deploy apply`: the cluster becomes as its file says. All that is new comes before all that
 //! goes.
 
-use super::draft::{Planner, Stage};
 use super::line::Line;
 use super::monitors::Networks;
+use super::planner::{Planner, Stage};
 use crate::conf::Conf;
 use crate::disks::Record;
 use crate::erasure::data_pool;
@@ -19,8 +19,8 @@ use std::collections::BTreeSet;
 const DASHBOARD_PORT: u16 = 8443;
 
 /// A host's OSDs that no line means.
-fn unwanted<'h>(host: &'h Host, wanted: &'h HostSpec) -> impl Iterator<Item = &'h Record> {
-    let lines: Vec<Line> = wanted.osds.iter().map(|disks| Line::new(host, disks)).collect();
+fn unwanted<'h>(host: &'h Host, desired: &'h HostSpec) -> impl Iterator<Item = &'h Record> {
+    let lines: Vec<Line> = desired.osds.iter().map(|disks| Line::new(host, disks)).collect();
     host.osds.iter().filter(move |r| !lines.iter().any(|line| line.keeps(r)))
 }
 
@@ -60,8 +60,8 @@ impl Planner<'_> {
             self.gather_keys()?;
             mons.iter().try_for_each(|(name, address)| self.add_mon(name, *address))?;
         } else {
-            let wanted: BTreeSet<&str> = mons.iter().map(|(name, _)| *name).collect();
-            if wanted != self.conf()?.list("mon_initial_members").into_iter().collect() {
+            let desired: BTreeSet<&str> = mons.iter().map(|(name, _)| *name).collect();
+            if desired != self.conf()?.list("mon_initial_members").into_iter().collect() {
                 let why =
                     "the file names other monitors than ceph.conf, and there is no quorum to change them";
                 return Err(Failure::new(
@@ -92,11 +92,11 @@ impl Planner<'_> {
     fn dashboards(&mut self, spec: &Spec) -> Result<Vec<(String, SocketAddr)>, Failure> {
         let mut serving = Vec::new();
         let has_cloud = spec.with(Role::Cloud).next().is_some();
-        let Some(is_wanted) = spec.dashboard.or((!has_cloud).then_some(true)) else { return Ok(serving) };
+        let Some(is_desired) = spec.dashboard.or((!has_cloud).then_some(true)) else { return Ok(serving) };
         let port = spec.dashboard_port.map_or(DASHBOARD_PORT, u16::from);
         self.barrier();
         for (name, host) in spec.with(Role::Mon) {
-            if !is_wanted {
+            if !is_desired {
                 self.step(name, Step::StopDashboard(name.into()))?;
             } else if self.world.host(name)?.package != Package::Other {
                 // Another build may lack the unit.
@@ -105,13 +105,13 @@ impl Planner<'_> {
                 serving.push((name.to_owned(), (ip, port).into()));
             }
         }
-        for (name, wanted) in &spec.hosts {
+        for (name, desired) in &spec.hosts {
             let host = self.world.host(name)?;
-            if !is_wanted && host.serves_disks {
+            if !is_desired && host.serves_disks {
                 self.step(name, Step::ServeDisks(name.clone(), false))?;
-            } else if is_wanted
+            } else if is_desired
                 && !host.serves_disks
-                && !wanted.osds.is_empty()
+                && !desired.osds.is_empty()
                 && host.package != Package::Other
             {
                 self.at_monitor(Step::DiskUser(name.clone()))?;
@@ -122,19 +122,19 @@ impl Planner<'_> {
         Ok(serving)
     }
 
-    fn grow(&mut self, name: &str, wanted: &HostSpec) -> Result<(), Failure> {
+    fn grow(&mut self, name: &str, desired: &HostSpec) -> Result<(), Failure> {
         let host = self.world.host(name)?;
-        if wanted.roles.contains(&Role::Admin) {
+        if desired.roles.contains(&Role::Admin) {
             self.admin(name)?;
         }
         // OSDs that exist would fail at their next start.
         let nets = |conf: &Conf| ["public_network", "cluster_network"].map(|key| conf.list(key).join(","));
-        if !wanted.osds.is_empty() && self.world.conf.as_ref().map(nets) != Some(nets(self.conf()?)) {
+        if !desired.osds.is_empty() && self.world.conf.as_ref().map(nets) != Some(nets(self.conf()?)) {
             self.check_networks(name)?;
         }
-        wanted.osds.iter().try_for_each(|disks| self.grow_line(name, disks))?;
+        desired.osds.iter().try_for_each(|disks| self.grow_line(name, disks))?;
         let has_mds = host.daemons.iter().any(|(d, state)| matches!(d, Daemon::Mds(_)) && state.runs());
-        if wanted.roles.contains(&Role::Mds) && !has_mds {
+        if desired.roles.contains(&Role::Mds) && !has_mds {
             self.create_mds(name, name)?;
         }
         Ok(())
@@ -179,14 +179,14 @@ impl Planner<'_> {
     fn shed_osds(&mut self, spec: &Spec) -> Result<(), Failure> {
         let Some(cluster) = self.world.cluster() else { return Ok(()) };
         let mut uuids = BTreeSet::new();
-        for (name, wanted) in &spec.hosts {
+        for (name, desired) in &spec.hosts {
             let records = &self.world.host(name)?.osds;
             let own = cluster.osds.iter().filter(|o| records.iter().any(|r| r.uuid == o.uuid));
             if let Some(old) = own.filter_map(|o| o.host.as_ref()).find(|h| !spec.hosts.contains_key(*h)) {
                 let why = format!("CRUSH has its OSDs under the host {old}, which the file does not name");
                 return Err(Failure::new(why, format!("ceph-deploy host rename {old} {name}")).on(name));
             }
-            let unwanted = unwanted(self.world.host(name)?, wanted);
+            let unwanted = unwanted(self.world.host(name)?, desired);
             uuids.extend(unwanted.filter(|r| !self.runs_elsewhere(name, r)).map(|r| &r.uuid));
         }
         // An orphan is an OSD that no host has a record of. A removal that was cut off leaves one.
@@ -202,23 +202,23 @@ impl Planner<'_> {
     fn shrink(&mut self, spec: &Spec) -> Result<(), Failure> {
         self.barrier();
         self.shed_osds(spec)?;
-        for (name, wanted) in &spec.hosts {
+        for (name, desired) in &spec.hosts {
             let host = self.world.host(name)?;
-            let ids: Vec<u32> = unwanted(host, wanted).filter_map(|r| r.id).collect();
+            let ids: Vec<u32> = unwanted(host, desired).filter_map(|r| r.id).collect();
             if !ids.is_empty() {
                 self.remove_osds_of(name, &ids)?;
             }
             let has_mon =
                 self.mon_address(name).is_some() || host.state(&Daemon::Mon(name.clone())).is_some();
-            if has_mon && !wanted.roles.contains(&Role::Mon) {
+            if has_mon && !desired.roles.contains(&Role::Mon) {
                 self.destroy_mon(name)?;
             }
             for (daemon, _) in &host.daemons {
                 match daemon {
-                    Daemon::Mds(_) if !wanted.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
-                    Daemon::Iscsi if !wanted.roles.contains(&Role::Iscsi) => self.retire(name, daemon)?,
-                    Daemon::S3 if !wanted.roles.contains(&Role::S3) => self.retire(name, daemon)?,
-                    Daemon::Agent if !wanted.roles.contains(&Role::Compute) => self.retire(name, daemon)?,
+                    Daemon::Mds(_) if !desired.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
+                    Daemon::Iscsi if !desired.roles.contains(&Role::Iscsi) => self.retire(name, daemon)?,
+                    Daemon::S3 if !desired.roles.contains(&Role::S3) => self.retire(name, daemon)?,
+                    Daemon::Agent if !desired.roles.contains(&Role::Compute) => self.retire(name, daemon)?,
                     _ => {}
                 }
             }

@@ -1,7 +1,7 @@
 //! The part of `deploy apply` for the cloud: members, their shared address, backends, agents and consoles.
 
-use super::draft::{Planner, Stage};
 use super::line::Line;
+use super::planner::{Planner, Stage};
 use crate::backends::Backends;
 use crate::facts::{Host, Package};
 use crate::failure::Failure;
@@ -30,11 +30,11 @@ impl<'w> Planner<'w> {
 
     /// Only hosts with the role get the cloud's secret or login, and have a say in who is a member.
     pub(super) fn cloud(&mut self, spec: &Spec) -> Result<(), Failure> {
-        let mut wanted = Vec::new();
+        let mut desired = Vec::new();
         for (name, host) in spec.with(Role::Cloud) {
-            wanted.push((name, SocketAddr::new(self.address(name, host.address)?, CLOUD_PORT)));
+            desired.push((name, SocketAddr::new(self.address(name, host.address)?, CLOUD_PORT)));
         }
-        let address = |name: &str| wanted.iter().find(|(n, _)| *n == name).map(|(_, at)| *at);
+        let address = |name: &str| desired.iter().find(|(n, _)| *n == name).map(|(_, at)| *at);
         let (mut staying, leaving): (Vec<_>, Vec<_>) =
             self.cloud_hosts().into_iter().partition(|(name, _)| address(name).is_some());
         if let Some((name, _)) = leaving.first().filter(|_| staying.is_empty()) {
@@ -48,7 +48,7 @@ impl<'w> Planner<'w> {
             return Err(Failure::new(why, next));
         }
         let stays = |name: &str| staying.iter().any(|(n, _)| *n == name);
-        let first = wanted.iter().find(|(name, _)| staying.first().is_none_or(|(n, _)| n == name));
+        let first = desired.iter().find(|(name, _)| staying.first().is_none_or(|(n, _)| n == name));
         let Some((first, at)) = first.copied() else { return Ok(()) };
 
         self.at_monitor(Step::CloudPools)?;
@@ -63,7 +63,7 @@ impl<'w> Planner<'w> {
             self.restore(spec, first)?;
         }
         // After a power cut of all, each waits for a majority. So they start side by side.
-        for (name, at) in wanted.iter().filter(|(name, _)| *name == first || stays(name)) {
+        for (name, at) in desired.iter().filter(|(name, _)| *name == first || stays(name)) {
             self.step(name, Step::StartCloud(*at, spec.tls.filter(|_| *name == first)))?;
         }
         // Dead members go before new ones come: they would count against the majority.
@@ -75,14 +75,14 @@ impl<'w> Planner<'w> {
             self.retire(name, &Daemon::Cloud)?;
             self.left_cloud.insert((*name).to_owned());
         }
-        for (name, at) in wanted.iter().filter(|(name, _)| *name != first && !stays(name)) {
+        for (name, at) in desired.iter().filter(|(name, _)| *name != first && !stays(name)) {
             self.alone(first, Step::AddMember((*name).into(), *at))?;
             self.alone(name, Step::JoinCloud((*name).into()))?;
             self.local(Stage::Delete(files::join(name)));
             self.alone(name, Step::StartCloud(*at, None))?;
         }
         if spec.cloud_address.is_some() {
-            wanted.iter().try_for_each(|(name, _)| self.alone(name, Step::PermitAddress))?;
+            desired.iter().try_for_each(|(name, _)| self.alone(name, Step::PermitAddress))?;
         }
         let shared = spec.cloud_address.map(|ip| SocketAddr::new(ip.into(), CLOUD_PORT));
         self.alone(first, Step::ShareAddress(shared))?;
@@ -100,7 +100,7 @@ impl<'w> Planner<'w> {
                 self.alone(first, Step::Admit(agent.into(), at))?;
             }
         }
-        let urls: Vec<String> = wanted.iter().map(|(_, at)| format!("http://{at}/compute")).collect();
+        let urls: Vec<String> = desired.iter().map(|(_, at)| format!("http://{at}/compute")).collect();
         let has_tls = staying.first().map_or(spec.tls != Some(false), |(_, host)| host.cloud_has_tls);
         let computes: Vec<String> = spec.with(Role::Compute).map(|(name, _)| name.to_owned()).collect();
         if computes.is_empty() {
@@ -134,20 +134,20 @@ impl<'w> Planner<'w> {
 
     fn reserve(&mut self, spec: &Spec, member: &str) -> Result<(), Failure> {
         let mut all = Vec::new();
-        for (name, wanted) in spec.with(Role::Compute) {
+        for (name, desired) in spec.with(Role::Compute) {
             let host = self.world.host(name)?;
-            let osds: Vec<_> = wanted.osds.iter().flat_map(|disks| Line::new(host, disks).ids()).collect();
+            let osds: Vec<_> = desired.osds.iter().flat_map(|disks| Line::new(host, disks).ids()).collect();
             let database = self.world.cluster().map_or(&[][..], |cluster| &cluster.memory_options);
             let (reserved, warnings) =
-                reservation(name, wanted, host, &osds, Config { file: self.conf()?, database });
+                reservation(name, desired, host, &osds, Config { file: self.conf()?, database });
             let is_too_much = |key, has| {
                 let next = format!("lower {key}");
                 Err(Failure::new(format!("{key} is more than its {has}"), next).on(name))
             };
-            if wanted.runs_guests() && wanted.reserved_host_memory_mb > Some(host.memory_mib) {
+            if desired.runs_guests() && desired.reserved_host_memory_mb > Some(host.memory_mib) {
                 return is_too_much("reserved_host_memory_mb", format!("{} MiB", host.memory_mib));
             }
-            if wanted.runs_guests() && wanted.reserved_host_cpus > Some(host.cpus) {
+            if desired.runs_guests() && desired.reserved_host_cpus > Some(host.cpus) {
                 return is_too_much("reserved_host_cpus", format!("{} processors", host.cpus));
             }
             warnings.into_iter().for_each(|warning| self.warn(name, warning));

@@ -1,6 +1,6 @@
 //! Plans for whole hosts: the package, `ceph.conf`, keys, removal, and a new name.
 
-use super::draft::{Planner, Stage};
+use super::planner::{Planner, Stage};
 use crate::conf::Conf;
 use crate::facts::{Host, Package};
 use crate::failure::Failure;
@@ -206,12 +206,12 @@ impl Planner<'_> {
         let refuse = |why: String| Err(Failure::new(why, "ceph-deploy status").on(new));
         let mapped = cluster.osds.iter().filter(|o| [Some(old), Some(new)].contains(&o.host.as_deref()));
         let has_osds = mapped.clone().all(|o| host.osds.iter().any(|r| r.uuid == o.uuid));
-        let is_here =
+        let is_on_host =
             |(name, ip): &(String, _)| ![old, new].contains(&name.as_str()) || host.addresses.contains(ip);
         if old == new
             || ![old, new].contains(&host.hostname.as_str())
             || !has_osds
-            || !self.mons.iter().all(is_here)
+            || !self.mons.iter().all(is_on_host)
         {
             return refuse(format!("this is not the host {old}, or the cluster has a host {new} already"));
         }

@@ -1,15 +1,15 @@
 //! [`Line`]: an item of `osds` in the file of `deploy apply`, and the plan that brings its OSDs about.
 
-use super::draft::Planner;
+use super::planner::Planner;
 use crate::disks::{Disks, Record};
 use crate::facts::Host;
 use crate::failure::Failure;
-use crate::places::{Kind, Place, redividing};
+use crate::path_info::{PathInfo, PathKind, redividing};
 
 /// See the module's documentation.
 pub(super) struct Line<'a> {
     disks: &'a Disks,
-    place: Place,
+    path_info: PathInfo,
     /// The OSDs that it means. The name that they were made with counts before the disk that has this name
     /// today.
     osds: Vec<Record>,
@@ -17,20 +17,20 @@ pub(super) struct Line<'a> {
 
 impl<'a> Line<'a> {
     pub(super) fn new(host: &Host, disks: &'a Disks) -> Line<'a> {
-        let place = host.place(&disks.data);
-        let is_named = |r: &&Record| r.is_ready && r.asked.data == disks.data;
+        let path_info = host.path_info(&disks.data);
+        let is_named = |r: &&Record| r.is_ready && r.requested.data == disks.data;
         let mut osds: Vec<Record> = host.osds.iter().filter(is_named).cloned().collect();
-        if osds.is_empty() || osds.iter().any(|r| place.osds.contains(r)) {
-            let others: Vec<Record> = place.osds.iter().filter(|r| !osds.contains(r)).cloned().collect();
+        if osds.is_empty() || osds.iter().any(|r| path_info.osds.contains(r)) {
+            let others: Vec<Record> = path_info.osds.iter().filter(|r| !osds.contains(r)).cloned().collect();
             osds.extend(others);
         }
         osds.sort_by_key(|r| r.share);
-        Line { disks, place, osds }
+        Line { disks, path_info, osds }
     }
 
     /// True for an OSD that it means by either name.
     pub(super) fn keeps(&self, record: &Record) -> bool {
-        self.osds.contains(record) || self.place.osds.contains(record)
+        self.osds.contains(record) || self.path_info.osds.contains(record)
     }
 
     fn ready(&self) -> impl Iterator<Item = (u32, &Record)> {
@@ -39,7 +39,9 @@ impl<'a> Line<'a> {
 
     /// The number of shares of its disk, if that is not the file's.
     fn other_count(&self) -> Option<u32> {
-        self.ready().map(|(_, r)| r.asked.osds_per_device).find(|count| *count != self.disks.osds_per_device)
+        self.ready()
+            .map(|(_, r)| r.requested.osds_per_device)
+            .find(|count| *count != self.disks.osds_per_device)
     }
 
     /// The shares that lack an OSD.
@@ -80,14 +82,14 @@ impl Planner<'_> {
         if missing.is_empty() {
             return Ok(());
         }
-        if line.ready().next().is_some() && !line.ready().any(|(_, r)| line.place.osds.contains(r)) {
+        if line.ready().next().is_some() && !line.ready().any(|(_, r)| line.path_info.osds.contains(r)) {
             self.warn(
                 name,
                 format!("the disk that was {data} lacks an OSD, but is gone or has another name"),
             );
             return Ok(());
         }
-        if line.place.kind == Kind::Missing {
+        if line.path_info.kind == PathKind::Missing {
             let next = format!("ceph-deploy disk list {name}; correct the file, or take the disk out of it");
             return Err(Failure::new(format!("{data} does not exist"), next).on(name));
         }

@@ -1,6 +1,6 @@
 //! Plans for monitors: a new cluster, its first quorum, and later changes of members and addresses.
 
-use super::draft::{Planner, Stage};
+use super::planner::{Planner, Stage};
 use crate::conf::Conf;
 use crate::failure::Failure;
 use crate::files;
@@ -40,8 +40,9 @@ impl Planner<'_> {
         let mut usual = self.mon_address(name).into_iter().chain(host.resolved.iter().copied()).chain(only);
         let found = given.or_else(|| usual.find(|ip| own.contains(ip))).filter(|ip| own.contains(ip));
         found.ok_or_else(|| {
-            let wanted = given.map_or("a clear choice".into(), |ip| ip.to_string());
-            let why = format!("none of its addresses {:?} is {wanted} in the public network", host.addresses);
+            let expected = given.map_or("a clear choice".into(), |ip| ip.to_string());
+            let why =
+                format!("none of its addresses {:?} is {expected} in the public network", host.addresses);
             Failure::new(why, "name its network: --public-network CIDR, or public_network in the file")
                 .on(name)
         })
@@ -220,11 +221,11 @@ impl Planner<'_> {
 
     /// Writes the monitors' addresses into the `ceph.conf` of the working folder and of all known hosts.
     pub fn publish_mons(&mut self) -> Result<(), Failure> {
-        let Some((asked, cluster)) = self.world.quorum().next().zip(self.world.cluster()) else {
+        let Some((host, cluster)) = self.world.quorum().next().zip(self.world.cluster()) else {
             return Ok(());
         };
         if cluster.has_own_ports {
-            self.warn(asked, "the monitors have ports of their own, so mon_host is yours to edit");
+            self.warn(host, "the monitors have ports of their own, so mon_host is yours to edit");
             return Ok(());
         }
         let mut conf = self.conf()?.clone();
@@ -234,14 +235,14 @@ impl Planner<'_> {
         conf.set_monitors(&self.mons);
         let mut hosts = self.pushed.clone();
         hosts.extend(self.world.members().map(|(name, _)| name.to_owned()));
-        let is_news = self.conf.as_ref() != Some(&conf);
+        let is_changed = self.conf.as_ref() != Some(&conf);
         self.write_conf(conf);
         let stages = self.plan.stages.clone();
         let stays = |name: &&String| !stages.contains(&Stage::Forget((*name).clone()));
         for name in self.world.hosts.keys().filter(stays) {
             if hosts.contains(name) {
                 self.push_conf(name)?;
-            } else if is_news && self.world.host(name).is_err() {
+            } else if is_changed && self.world.host(name).is_err() {
                 self.warn(
                     name,
                     format!("it keeps the old mon_host; when it is back: ceph-deploy config push {name}"),

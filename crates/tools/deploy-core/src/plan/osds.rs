@@ -1,12 +1,12 @@
 //! Plans for OSDs and their disks.
 
-use super::draft::{Planner, Stage};
+use super::planner::{Planner, Stage};
 use crate::disks::{Disks, Record};
 use crate::facts::{Osd, Package};
 use crate::failure::Failure;
 use crate::files;
 use crate::layout::Layout;
-use crate::places::{Kind, Place, Places};
+use crate::path_info::{OsdPaths, PathInfo, PathKind};
 use crate::step::{Daemon, Step};
 
 fn no_such_osd(id: u32) -> Failure {
@@ -15,14 +15,18 @@ fn no_such_osd(id: u32) -> Failure {
 
 impl Planner<'_> {
     /// A place as the steps so far leave it.
-    fn place(&self, host: &str, path: &str) -> Result<Place, Failure> {
-        let place = self.world.host(host)?.place(path);
-        Ok(if self.zapped.contains(&(host.into(), place.real.clone())) { place.zapped() } else { place })
+    fn path_info(&self, host: &str, path: &str) -> Result<PathInfo, Failure> {
+        let path_info = self.world.host(host)?.path_info(path);
+        Ok(if self.zapped.contains(&(host.into(), path_info.real.clone())) {
+            path_info.zapped()
+        } else {
+            path_info
+        })
     }
 
-    fn places(&self, host: &str, disks: &Disks) -> Result<Places, Failure> {
+    fn osd_paths(&self, host: &str, disks: &Disks) -> Result<OsdPaths, Failure> {
         self.world.host(host)?;
-        Ok(Places::of(disks, |path| self.place(host, path).unwrap_or_default()))
+        Ok(OsdPaths::of(disks, |path| self.path_info(host, path).unwrap_or_default()))
     }
 
     /// Comes before the first step that wipes or removes anything for a new OSD.
@@ -38,22 +42,25 @@ impl Planner<'_> {
 
     /// `disk zap`.
     pub fn zap(&mut self, host: &str, path: &str) -> Result<(), Failure> {
-        let place = self.place(host, path)?;
-        place.check_zap().map_err(|e| e.on(host))?;
+        let path_info = self.path_info(host, path)?;
+        path_info.check_zap().map_err(|e| e.on(host))?;
         // A disk that came from another host has no record here.
-        let is_its = |o: &&Osd| place.guids.contains(&o.uuid) && !place.osds.iter().any(|r| r.uuid == o.uuid);
+        let is_its =
+            |o: &&Osd| path_info.guids.contains(&o.uuid) && !path_info.osds.iter().any(|r| r.uuid == o.uuid);
         if let Some(Osd { id, .. }) = self.world.cluster().and_then(|c| c.osds.iter().find(is_its)) {
             let why = format!("{path} holds osd.{id} of this cluster");
             return Err(Failure::new(why, format!("ceph-deploy osd remove {id}")).on(host));
         }
-        self.plan.losses.extend(place.content.map(|content| format!("{host}: all on {path} ({content})")));
-        self.zapped.insert((host.into(), place.real));
+        self.plan
+            .losses
+            .extend(path_info.content.map(|content| format!("{host}: all on {path} ({content})")));
+        self.zapped.insert((host.into(), path_info.real));
         self.step(host, Step::Zap(path.into()))
     }
 
     /// `--zap-disk`: wipes the data's device, unless this command has made its OSD in an earlier run.
     pub fn zap_for(&mut self, host: &str, disks: &Disks) -> Result<(), Failure> {
-        if !self.place(host, &disks.data)?.osds.is_empty() {
+        if !self.path_info(host, &disks.data)?.osds.is_empty() {
             return Ok(());
         }
         self.require_means(host, disks)?;
@@ -75,10 +82,10 @@ impl Planner<'_> {
         id: Option<u32>,
     ) -> Result<(), Failure> {
         self.equip(host)?;
-        let places = self.places(host, disks)?;
+        let osd_paths = self.osd_paths(host, disks)?;
         let mut missing = Vec::new();
         for &share in shares {
-            match places.data.existing(disks, share).map_err(|e| e.on(host))? {
+            match osd_paths.data.existing(disks, share).map_err(|e| e.on(host))? {
                 Some((id, record)) => self.warn_of_differences(host, id, record, disks),
                 None => missing.push(share),
             }
@@ -88,16 +95,18 @@ impl Planner<'_> {
         }
         self.check_networks(host)?;
         for &share in &missing {
-            places.check_new(disks, share).map_err(|e| e.on(host))?;
-            Layout::new(self.conf()?, disks, &places, share).map_err(|e| e.on(host))?;
+            osd_paths.check_new(disks, share).map_err(|e| e.on(host))?;
+            Layout::new(self.conf()?, disks, &osd_paths, share).map_err(|e| e.on(host))?;
         }
-        let others = places.beside_data().map(|place| (place, place.kind == Kind::Disk));
-        for (place, is_shared) in [(&places.data, false)].into_iter().chain(others) {
-            let before = self.taken.insert((host.into(), place.real.clone()), is_shared);
+        let others = osd_paths.beside_data().map(|path_info| (path_info, path_info.kind == PathKind::Disk));
+        for (path_info, is_shared) in [(&osd_paths.data, false)].into_iter().chain(others) {
+            let before = self.taken.insert((host.into(), path_info.real.clone()), is_shared);
             if before.is_some_and(|was_shared| !was_shared || !is_shared) {
-                return Err(
-                    Failure::new(format!("{} is named for two OSDs", place.path), Failure::AGAIN).on(host)
-                );
+                return Err(Failure::new(
+                    format!("{} is named for two OSDs", path_info.path),
+                    Failure::AGAIN,
+                )
+                .on(host));
             }
         }
         self.require_means(host, disks)?;
@@ -111,7 +120,7 @@ impl Planner<'_> {
 
     /// Tells where an OSD that exists is not as it is asked for now.
     pub(super) fn warn_of_differences(&mut self, host: &str, id: u32, record: &Record, disks: &Disks) {
-        let was = &record.asked;
+        let was = &record.requested;
         // The record of a disk from another host has no names that the operator gave.
         let has_other_db =
             record.db.is_some() != disks.db.is_some() || (was.db.is_some() && was.db != disks.db);
@@ -132,12 +141,12 @@ impl Planner<'_> {
     /// `osd activate`.
     pub fn activate(&mut self, host: &str, path: &str) -> Result<(), Failure> {
         self.equip(host)?;
-        let place = self.place(host, path)?;
-        let gets_more = self.taken.contains_key(&(host.into(), place.real));
-        if gets_more || !place.osds.iter().any(|r| r.is_ready) {
+        let path_info = self.path_info(host, path)?;
+        let gets_more = self.taken.contains_key(&(host.into(), path_info.real));
+        if gets_more || !path_info.osds.iter().any(|r| r.is_ready) {
             return self.step(host, Step::Activate(path.into()));
         }
-        place.osds.iter().try_for_each(|record| self.start_osd(host, record))
+        path_info.osds.iter().try_for_each(|record| self.start_osd(host, record))
     }
 
     pub(super) fn start_osd(&mut self, host: &str, record: &Record) -> Result<(), Failure> {
@@ -250,13 +259,13 @@ impl Planner<'_> {
             let next = format!("ceph-deploy osd replace {id} {host}:DISK --block-db {path}");
             return Err(Failure::new(format!("osd.{id} has no block.db"), next).on(host));
         }
-        let place = self.place(host, path)?;
-        if place.has_db_of(record) {
+        let path_info = self.path_info(host, path)?;
+        if path_info.has_db_of(record) {
             self.warn(host, format!("{path} has the index of osd.{id} already"));
             return self.start_osd(host, record);
         }
-        place.check_db(record.asked.is_encrypted).map_err(|e| e.on(host))?;
-        self.require_means(host, &record.asked)?;
+        path_info.check_db(record.requested.is_encrypted).map_err(|e| e.on(host))?;
+        self.require_means(host, &record.requested)?;
         let daemon = Daemon::Osd(id);
         if osd.is_up {
             self.at_monitor(Step::AwaitSpare(daemon.clone()))?;
@@ -272,21 +281,21 @@ impl Planner<'_> {
         let old = self.cluster()?.osds.iter().find(|o| o.id == id);
         let old = old.ok_or_else(|| no_such_osd(id))?;
         let record = self.world.members().flat_map(|(_, host)| &host.osds).find(|r| r.uuid == old.uuid);
-        if record.is_some_and(|r| r.asked.is_encrypted) && !disks.is_encrypted {
+        if record.is_some_and(|r| r.requested.is_encrypted) && !disks.is_encrypted {
             let why = format!("osd.{id} is encrypted, and its successor would not be");
             return Err(Failure::new(why, "add --dmcrypt; or use `osd remove` and `osd create`"));
         }
-        let places = self.places(host, disks)?;
-        let data = &places.data;
+        let osd_paths = self.osd_paths(host, disks)?;
+        let data = &osd_paths.data;
         let share = if let Some(new) = data.osds.iter().find(|r| r.uuid == old.uuid) {
             self.warn(host, format!("{} has osd.{id} already", disks.data));
             new.share
         } else {
             // The old share comes first: the other OSDs of a dead disk will want theirs.
-            let wanted = record.map(|r| r.share).filter(|share| disks.shares().contains(share));
+            let desired = record.map(|r| r.share).filter(|share| disks.shares().contains(share));
             let is_free = |share: &u32| data.osd(*share).is_none_or(|r| r.id.is_none());
             let begun = data.osds.iter().map(|r| r.share);
-            let Some(share) = begun.chain(wanted).chain(disks.shares()).find(is_free) else {
+            let Some(share) = begun.chain(desired).chain(disks.shares()).find(is_free) else {
                 let why = format!("{} has another OSD", disks.data);
                 return Err(Failure::new(why, format!("ceph-deploy disk list {host}")).on(host));
             };
@@ -295,12 +304,14 @@ impl Planner<'_> {
             self.at_monitor(Step::Destroy(id))?;
             self.forget_passphrase(&old.uuid);
             let may_zap = may_zap && data.osd(share).is_none();
-            for mut place in places.beside_data().filter(|p| may_zap && p.kind == Kind::Partition).cloned() {
-                place.owners.retain(|r| r.uuid != old.uuid);
-                place.check_zap().map_err(|e| e.on(host))?;
-                self.plan.losses.push(format!("{host}: all on {}", place.path));
-                self.zapped.insert((host.into(), place.real));
-                self.step(host, Step::Zap(place.path))?;
+            for mut path_info in
+                osd_paths.beside_data().filter(|p| may_zap && p.kind == PathKind::Partition).cloned()
+            {
+                path_info.owners.retain(|r| r.uuid != old.uuid);
+                path_info.check_zap().map_err(|e| e.on(host))?;
+                self.plan.losses.push(format!("{host}: all on {}", path_info.path));
+                self.zapped.insert((host.into(), path_info.real));
+                self.step(host, Step::Zap(path_info.path))?;
             }
             share
         };

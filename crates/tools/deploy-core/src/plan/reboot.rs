@@ -1,6 +1,6 @@
 //! The plan of `deploy reboot`: one host after another, each only when the cluster can spare it.
 
-use super::draft::Planner;
+use super::planner::Planner;
 use crate::facts::Host;
 use crate::failure::Failure;
 use crate::step::{Daemon, Step};

@@ -1,6 +1,6 @@
 //! The part of `deploy apply` for the stewards, and the restore of a cloud from a backup.
 
-use super::draft::{Planner, Stage};
+use super::planner::{Planner, Stage};
 use crate::facts::Package;
 use crate::failure::Failure;
 use crate::files;

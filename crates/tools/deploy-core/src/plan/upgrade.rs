@@ -1,6 +1,6 @@
 //! Plans that restart daemons while clients work.
 
-use super::draft::Planner;
+use super::planner::Planner;
 use crate::facts::{Package, State};
 use crate::failure::Failure;
 use crate::step::{Daemon, Step};

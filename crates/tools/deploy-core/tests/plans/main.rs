@@ -6,7 +6,7 @@ use deploy_core::conf::Conf;
 use deploy_core::cpu::{CpuChoice, CpuProposal, CpuReport, advice};
 use deploy_core::disks::Record;
 use deploy_core::facts::{Cluster, ConfigEntry, Host, Osd, Package, State};
-use deploy_core::places::{Kind, Place};
+use deploy_core::path_info::{PathInfo, PathKind};
 use deploy_core::spec::Spec;
 use deploy_core::{Daemon, Failure, MdsProgram, Networks, Planner, Stage, World, files};
 
@@ -16,8 +16,14 @@ const SPEC: &str = "hosts.a = { roles = ['mon'], osds = ['sdb'] }
 hosts.b = { roles = ['mon'], osds = ['sdb'] }
 hosts.c = { roles = ['mon'], osds = ['sdb'] }";
 
-fn blank(path: &str) -> Place {
-    Place { path: path.into(), real: path.into(), kind: Kind::Disk, bytes: 1 << 40, ..Place::default() }
+fn blank(path: &str) -> PathInfo {
+    PathInfo {
+        path: path.into(),
+        real: path.into(),
+        kind: PathKind::Disk,
+        bytes: 1 << 40,
+        ..PathInfo::default()
+    }
 }
 
 /// Each host has a monitor, an OSD on sdb, and the blank disks sdc and sdd.
@@ -27,19 +33,19 @@ fn running() -> World {
         files::GATHERED.into_iter().chain([files::CONF, "backup-local.key"]).map(String::from).collect();
     let mut cluster = Cluster { fsid: "F".into(), ..Cluster::default() };
     for (n, name) in (0u8..).zip(["a", "b", "c"].map(String::from)) {
-        let (id, ip, asked) = (n.into(), [10, 0, 0, n].into(), "sdb".parse().unwrap());
+        let (id, ip, requested) = (n.into(), [10, 0, 0, n].into(), "sdb".parse().unwrap());
         let record = Record {
             uuid: name.clone(),
             id: Some(id),
             is_ready: true,
-            asked,
+            requested,
             home: "h".into(),
             block: Some("b".into()),
             journal: None,
             db: None,
             share: 0,
         };
-        let sdb = Place { osds: vec![record.clone()], owners: vec![record.clone()], ..blank("/dev/sdb") };
+        let sdb = PathInfo { osds: vec![record.clone()], owners: vec![record.clone()], ..blank("/dev/sdb") };
         let host = Host {
             hostname: name.clone(),
             addresses: vec![ip],
@@ -51,7 +57,7 @@ fn running() -> World {
             daemons: vec![(Daemon::Mon(name.clone()), State::Running), (Daemon::Osd(id), State::Running)],
             osds: vec![record],
             serves_disks: true,
-            places: vec![sdb, blank("/dev/sdc"), blank("/dev/sdd")],
+            paths: vec![sdb, blank("/dev/sdc"), blank("/dev/sdd")],
             ..Host::default()
         };
         cluster.mons.push((name.clone(), ip));
@@ -67,14 +73,8 @@ fn bare() -> World {
     let mut world = World { conf: None, files: [].into(), ..running() };
     for host in world.hosts.values_mut().flatten() {
         let Host { hostname, addresses, memory_mib, cpus, .. } = host.clone();
-        *host = Host {
-            hostname,
-            addresses,
-            memory_mib,
-            cpus,
-            places: vec![blank("/dev/sdb")],
-            ..Host::default()
-        };
+        *host =
+            Host { hostname, addresses, memory_mib, cpus, paths: vec![blank("/dev/sdb")], ..Host::default() };
     }
     world
 }
@@ -88,9 +88,9 @@ fn osd_dies(world: &mut World, id: usize) {
 }
 
 /// A plan as text with one line a stage, or its refusal.
-fn plan(world: &World, wish: impl FnOnce(&mut Planner) -> Result<(), Failure>) -> String {
+fn plan(world: &World, request: impl FnOnce(&mut Planner) -> Result<(), Failure>) -> String {
     let mut planner = Planner::new(world);
-    if let Err(failure) = wish(&mut planner) {
+    if let Err(failure) = request(&mut planner) {
         return format!("refused: {}; {}", failure.why, failure.next);
     }
     let plan = planner.finish();
@@ -165,8 +165,8 @@ fn the_steward_watches_each_web_page() {
 #[test]
 fn a_multipath_device_is_refused_with_a_way_out() {
     let mut world = running();
-    host(&mut world, "a").places[1] =
-        Place { kind: Kind::Other, real: "/dev/dm-0".into(), ..blank("/dev/sdc") };
+    host(&mut world, "a").paths[1] =
+        PathInfo { kind: PathKind::Other, real: "/dev/dm-0".into(), ..blank("/dev/sdc") };
     let refusal = plan(&world, |p| p.prepare("a", &"sdc".parse().unwrap(), None));
     has_in_order(&refusal, &["refused", "multipath or LVM", "name that folder"]);
 }
@@ -235,21 +235,21 @@ fn no_new_cluster_is_made_over_an_old_one() {
 fn nothing_but_a_blank_and_idle_place_is_written() {
     let sdc = || blank("/dev/sdc");
     let owners = host(&mut running(), "a").osds.clone();
-    for (place, why, may_be_zapped) in [
-        (Place { content: Some("Has data".into()), ..sdc() }, "disk zap a:/dev/sdc", true),
-        (Place { bytes: 1 << 20, ..sdc() }, "insufficient space", true),
-        (Place { user: Some("mounted on /".into()), ..sdc() }, "mounted on /", false),
-        (Place { owners, ..sdc() }, "osd remove 0", false),
+    for (path_info, why, may_be_zapped) in [
+        (PathInfo { content: Some("Has data".into()), ..sdc() }, "disk zap a:/dev/sdc", true),
+        (PathInfo { bytes: 1 << 20, ..sdc() }, "insufficient space", true),
+        (PathInfo { user: Some("mounted on /".into()), ..sdc() }, "mounted on /", false),
+        (PathInfo { owners, ..sdc() }, "osd remove 0", false),
         (
-            Place { guids: vec!["b".into()], content: Some("Has partitions".into()), ..sdc() },
+            PathInfo { guids: vec!["b".into()], content: Some("Has partitions".into()), ..sdc() },
             "Has partitions",
             false,
         ),
-        (Place { kind: Kind::Other, ..sdc() }, "is no disk", false),
-        (Place { kind: Kind::Missing, ..sdc() }, "does not exist", false),
+        (PathInfo { kind: PathKind::Other, ..sdc() }, "is no disk", false),
+        (PathInfo { kind: PathKind::Missing, ..sdc() }, "does not exist", false),
     ] {
         let mut world = running();
-        host(&mut world, "a").places[1] = place;
+        host(&mut world, "a").paths[1] = path_info;
         for disks in ["sdc", "sdd:sdc"] {
             has_in_order(&plan(&world, |p| p.prepare("a", &disks.parse().unwrap(), None)), &["refused", why]);
         }
@@ -264,7 +264,7 @@ fn nothing_but_a_blank_and_idle_place_is_written() {
 #[test]
 fn a_disk_that_is_pulled_or_renamed_changes_nothing() {
     let mut world = running();
-    host(&mut world, "a").places[0] = blank("/dev/sdb");
+    host(&mut world, "a").paths[0] = blank("/dev/sdb");
     assert_eq!(apply(&world, SPEC), IDLE);
     host(&mut world, "a").lost.insert(0);
     assert!(apply(&world, SPEC).starts_with(&format!("{IDLE}\na disk of osd.0 is missing")));
@@ -572,7 +572,7 @@ fn with_outsider(claims: impl FnOnce(&mut Host, &Host)) -> (World, String) {
         hostname: "0".into(),
         daemons: vec![],
         osds: vec![],
-        places: vec![],
+        paths: vec![],
         cluster: None,
         ..a.clone()
     };

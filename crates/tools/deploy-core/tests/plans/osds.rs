@@ -3,7 +3,7 @@
 use super::*;
 use deploy_core::disks::Disks;
 use deploy_core::layout::{Layout, share_mib};
-use deploy_core::places::{Places, Stray};
+use deploy_core::path_info::{OsdPaths, Stray};
 
 /// The file, with more items for the host `a`.
 fn with(items: &str) -> String {
@@ -29,13 +29,13 @@ fn divided(shares: &[u32]) -> World {
             .flat_map(|h| &mut h.cluster)
             .for_each(|c| c.osds.push(osd.clone()));
         let a = host(&mut world, "a");
-        let record = Record { uuid, id: Some(id), asked: disks(THREE), share, ..a.osds[0].clone() };
+        let record = Record { uuid, id: Some(id), requested: disks(THREE), share, ..a.osds[0].clone() };
         a.daemons.push((Daemon::Osd(id), State::Running));
-        a.places[1].content = Some("Has partitions".into());
-        for list in [&mut a.osds, &mut a.places[1].osds] {
+        a.paths[1].content = Some("Has partitions".into());
+        for list in [&mut a.osds, &mut a.paths[1].osds] {
             list.push(record.clone());
         }
-        a.places[1].owners.push(record);
+        a.paths[1].owners.push(record);
     }
     world
 }
@@ -85,7 +85,7 @@ fn a_slip_in_such_a_table_is_refused_with_its_cause() {
 fn a_record_of_an_earlier_release_means_one_plain_osd() {
     let text = "uuid = 'u'\nid = 1\nis_ready = true\nhome = 'h'\nblock = 'b'\nasked = { data = '/dev/sdc' }";
     let record: Record = toml::from_str(text).unwrap();
-    assert_eq!((record.share, record.db, record.asked), (0, None, disks("'sdc'")));
+    assert_eq!((record.share, record.db, record.requested), (0, None, disks("'sdc'")));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn nothing_stays_plain_unnoticed_that_is_asked_to_be_encrypted() {
     assert!(apply(&world, &edited).starts_with(&format!("{IDLE}\nosd.0 is not encrypted")));
     let again = plan(&world, |p| p.prepare("a", &disks("{ data = 'sdb', dmcrypt = true }"), None));
     has_in_order(&again, &["refused", "osd.0, which is not encrypted"]);
-    host(&mut world, "a").osds[0].asked.is_encrypted = true;
+    host(&mut world, "a").osds[0].requested.is_encrypted = true;
     has_in_order(
         &plan(&world, |p| p.replace_osd(0, "a", &disks("'sdc'"), false)),
         &["refused", "add --dmcrypt"],
@@ -123,21 +123,25 @@ fn nothing_stays_plain_unnoticed_that_is_asked_to_be_encrypted() {
 #[test]
 fn each_part_needs_a_place_of_the_right_kind() {
     for (kind, item, why) in [
-        (Kind::Folder, "{ data = 'sdd', dmcrypt = true }", "cannot be encrypted"),
-        (Kind::NewFile, "{ data = 'sdc:sdd', dmcrypt = true }", "cannot be encrypted"),
-        (Kind::Partition, "{ data = 'sdd', osds_per_device = 2 }", "cannot serve several"),
-        (Kind::Partition, "{ data = 'sdc:sdd', osds_per_device = 2 }", "cannot serve several"),
-        (Kind::Partition, "{ data = 'sdc', block_db = 'sdd', osds_per_device = 2 }", "cannot serve several"),
-        (Kind::Partition, "{ data = 'sdc:sdd', block_db = 'sdd' }", "the place of the journal"),
-        (Kind::Disk, "{ data = 'sdd', block_db = 'sdd' }", "the place of the data"),
-        (Kind::Disk, "{ data = 'sdc', block_db = 'sdb' }", "in use by osd.0"),
-        (Kind::Disk, "{ data = 'sdc', block_db = 'sdd' }, 'sdd'", "named for two OSDs"),
-        (Kind::Disk, &format!("{THREE}, {THREE}"), "named for two OSDs"),
-        (Kind::NewFile, "{ data = 'sdc', block_db = 'sdd' }", "is no disk and no partition"),
-        (Kind::Missing, "{ data = 'sdc', block_db = 'sdd' }", "does not exist"),
+        (PathKind::Folder, "{ data = 'sdd', dmcrypt = true }", "cannot be encrypted"),
+        (PathKind::NewFile, "{ data = 'sdc:sdd', dmcrypt = true }", "cannot be encrypted"),
+        (PathKind::Partition, "{ data = 'sdd', osds_per_device = 2 }", "cannot serve several"),
+        (PathKind::Partition, "{ data = 'sdc:sdd', osds_per_device = 2 }", "cannot serve several"),
+        (
+            PathKind::Partition,
+            "{ data = 'sdc', block_db = 'sdd', osds_per_device = 2 }",
+            "cannot serve several",
+        ),
+        (PathKind::Partition, "{ data = 'sdc:sdd', block_db = 'sdd' }", "the place of the journal"),
+        (PathKind::Disk, "{ data = 'sdd', block_db = 'sdd' }", "the place of the data"),
+        (PathKind::Disk, "{ data = 'sdc', block_db = 'sdb' }", "in use by osd.0"),
+        (PathKind::Disk, "{ data = 'sdc', block_db = 'sdd' }, 'sdd'", "named for two OSDs"),
+        (PathKind::Disk, &format!("{THREE}, {THREE}"), "named for two OSDs"),
+        (PathKind::NewFile, "{ data = 'sdc', block_db = 'sdd' }", "is no disk and no partition"),
+        (PathKind::Missing, "{ data = 'sdc', block_db = 'sdd' }", "does not exist"),
     ] {
         let mut world = running();
-        host(&mut world, "a").places[2].kind = kind;
+        host(&mut world, "a").paths[2].kind = kind;
         has_in_order(&apply(&world, &with(item)), &["refused", why]);
     }
     let both = apply(&running(), &with("{ data = 'sdc:sdd', block_db = 'sdd', osds_per_device = 2 }"));
@@ -145,8 +149,8 @@ fn each_part_needs_a_place_of_the_right_kind() {
 }
 
 fn layout(conf: &str, item: &str, bytes: u64, share: u32) -> Result<Layout, Failure> {
-    let places = Places::of(&disks(item), |path| Place { bytes, ..blank(path) });
-    Layout::new(&Conf::parse(&format!("[osd]\n{conf}\n")).unwrap(), &disks(item), &places, share)
+    let osd_paths = OsdPaths::of(&disks(item), |path| PathInfo { bytes, ..blank(path) });
+    Layout::new(&Conf::parse(&format!("[osd]\n{conf}\n")).unwrap(), &disks(item), &osd_paths, share)
 }
 
 #[test]
@@ -175,7 +179,7 @@ fn a_lost_index_is_replaced_without_a_move_of_data() {
         &["osd.0 may stop", "stop osd.0", "a new index", "start osd.0"],
     );
     has_in_order(&replace(&world, "/dev/sdb"), &["refused", "in use by osd.0"]);
-    host(&mut world, "a").places[2].guids.push("index".into());
+    host(&mut world, "a").paths[2].guids.push("index".into());
     assert_eq!(replace(&world, "/dev/sdd"), "/dev/sdd has the index of osd.0 already");
     osd_dies(&mut world, 0);
     host(&mut world, "a").lost.insert(0);
@@ -198,7 +202,7 @@ fn shares_are_equal_and_fill_their_disk() {
     assert!((1..=3).contains(&((bytes >> 20) - next)));
     assert!(layout("osd_journal_size = 2000", THREE, 6 << 30, 0).is_err());
     let mut world = running();
-    host(&mut world, "a").places[1].bytes = 5 << 30;
+    host(&mut world, "a").paths[1].bytes = 5 << 30;
     has_in_order(&apply(&world, &with(THREE)), &["refused", "insufficient space"]);
 }
 
@@ -211,13 +215,13 @@ fn apply_makes_the_osds_that_a_disk_lacks_and_keeps_the_others() {
     has_in_order(&text, &["share 2 of", "activate"]);
 
     let stray = Stray { path: "/dev/sdc4".into(), mib: share_mib(1 << 40, 3, 1), is_free: false };
-    host(&mut world, "a").places[1].strays.push(stray);
+    host(&mut world, "a").paths[1].strays.push(stray);
     has_in_order(&apply(&world, &with(THREE)), &["refused: share 2", "disk zap a /dev/sdc4"]);
-    host(&mut world, "a").places[1].strays[0].is_free = true;
+    host(&mut world, "a").paths[1].strays[0].is_free = true;
     assert_eq!(apply(&world, &with(THREE)), text);
 
     // Another disk has got the name.
-    host(&mut world, "a").places[1] = blank("/dev/sdc");
+    host(&mut world, "a").paths[1] = blank("/dev/sdc");
     assert!(apply(&world, &with(THREE)).starts_with(&format!("{IDLE}\nthe disk that was /dev/sdc lacks")));
 }
 
@@ -237,7 +241,7 @@ fn another_count_changes_no_disk_that_has_osds() {
 #[test]
 fn the_osds_of_a_dead_disk_get_their_old_shares_of_a_new_one() {
     let mut world = divided(&[0, 1, 2]);
-    host(&mut world, "a").places[1] = blank("/dev/sdc");
+    host(&mut world, "a").paths[1] = blank("/dev/sdc");
     host(&mut world, "a").lost.extend([10, 11, 12]);
     let text = apply(&world, &with(THREE));
     assert!(

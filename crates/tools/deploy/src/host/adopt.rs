@@ -2,12 +2,12 @@
 
 use super::devices::{self, BY_GUID, DATA, Device};
 use super::luks::{self, Lockbox};
-use super::system::{put, run, say, word};
-use super::{osd, places, records, setup};
+use super::system::{put, read_trimmed, run, say};
+use super::{osd, path_info, records, setup};
 use crate::wire::Level;
 use anyhow::{Context, ensure};
 use deploy_core::disks::{self, Disks, LINKS, Record};
-use deploy_core::places::{Kind, Place};
+use deploy_core::path_info::{PathInfo, PathKind};
 use std::fs;
 
 /// A disk from another host is read here.
@@ -17,7 +17,7 @@ const SHARE: &str = "disk_share";
 
 /// Writes into an OSD's home what another host could not tell from its links.
 pub fn note_share(record: &Record, home: &str) -> anyhow::Result<()> {
-    match record.asked.osds_per_device {
+    match record.requested.osds_per_device {
         1 => Ok(()),
         count => put(&format!("{home}/{SHARE}"), &format!("{}/{count}\n", record.share + 1), 0o644, "ceph"),
     }
@@ -25,7 +25,7 @@ pub fn note_share(record: &Record, home: &str) -> anyhow::Result<()> {
 
 /// The share, and the number of shares.
 fn read_share(home: &str) -> anyhow::Result<(u32, u32)> {
-    let Ok(text) = word(format!("{home}/{SHARE}")) else { return Ok((0, 1)) };
+    let Ok(text) = read_trimmed(format!("{home}/{SHARE}")) else { return Ok((0, 1)) };
     let both = text.split_once('/').and_then(|(nth, count)| {
         Some((nth.parse::<u32>().ok()?.checked_sub(1)?, disks::osds_per_device(count).ok()?))
     });
@@ -33,14 +33,14 @@ fn read_share(home: &str) -> anyhow::Result<(u32, u32)> {
 }
 
 /// Writes the records of the OSDs at a place. One that is damaged does not hold up the others of its disk.
-pub fn adopt(place: &Place) -> anyhow::Result<Vec<Record>> {
+pub fn adopt(path_info: &PathInfo) -> anyhow::Result<Vec<Record>> {
     let mut found = Vec::new();
-    if place.kind == Kind::Folder {
-        found.push(record_of(&place.real, &place.real, place, false));
+    if path_info.kind == PathKind::Folder {
+        found.push(record_of(&path_info.real, &path_info.real, path_info, false));
     } else {
-        let entries = Device::at(&place.path)?.entries().into_iter();
-        let homes = entries.filter(|e| place.kind == Kind::Partition || e.code == DATA.1);
-        found.extend(homes.map(|entry| read_partition(&format!("{BY_GUID}{}", entry.guid), place)));
+        let entries = Device::at(&path_info.path)?.entries().into_iter();
+        let homes = entries.filter(|e| path_info.kind == PathKind::Partition || e.code == DATA.1);
+        found.extend(homes.map(|entry| read_partition(&format!("{BY_GUID}{}", entry.guid), path_info)));
     }
     if !found.iter().any(Result::is_ok) {
         found.pop().context("it has no partition for data")??;
@@ -52,13 +52,13 @@ pub fn adopt(place: &Place) -> anyhow::Result<Vec<Record>> {
                 records::save(&record)?;
                 adopted.push(record);
             }
-            Err(e) => say(Level::Warning, &format!("an OSD on {} is left out: {e:#}", place.path)),
+            Err(e) => say(Level::Warning, &format!("an OSD on {} is left out: {e:#}", path_info.path)),
         }
     }
     Ok(adopted)
 }
 
-fn read_partition(link: &str, place: &Place) -> anyhow::Result<Record> {
+fn read_partition(link: &str, path_info: &PathInfo) -> anyhow::Result<Record> {
     devices::unmount(LOOKING)?;
     fs::create_dir_all(LOOKING)?;
     let is_encrypted = Device::at(link)?.signatures()?.get("TYPE").is_some_and(|t| t == luks::SIGNATURE);
@@ -68,14 +68,14 @@ fn read_partition(link: &str, place: &Place) -> anyhow::Result<Record> {
     }
     let device = if is_encrypted { luks::inside(link) } else { link.into() };
     let record = run(&["mount", "-o", "ro,nodev,nosuid", &device, LOOKING])
-        .and_then(|_| record_of(LOOKING, link, place, is_encrypted));
+        .and_then(|_| record_of(LOOKING, link, path_info, is_encrypted));
     devices::unmount(LOOKING)?;
     luks::close(link)?;
     record
 }
 
-fn record_of(folder: &str, home: &str, place: &Place, is_encrypted: bool) -> anyhow::Result<Record> {
-    let file = |name: &str| word(format!("{folder}/{name}"));
+fn record_of(folder: &str, home: &str, path_info: &PathInfo, is_encrypted: bool) -> anyhow::Result<Record> {
+    let file = |name: &str| read_trimmed(format!("{folder}/{name}"));
     let part = |name: &str| {
         let Ok(target) = fs::read_link(format!("{folder}/{name}")) else { return Ok(None) };
         let target = target.to_string_lossy().into_owned();
@@ -92,7 +92,7 @@ fn record_of(folder: &str, home: &str, place: &Place, is_encrypted: bool) -> any
         uuid,
         id: Some(id),
         is_ready: true,
-        asked: Disks { is_encrypted, osds_per_device, ..Disks::on(place.path.clone()) },
+        requested: Disks { is_encrypted, osds_per_device, ..Disks::on(path_info.path.clone()) },
         share,
         home: home.into(),
         block: block?,
@@ -100,12 +100,13 @@ fn record_of(folder: &str, home: &str, place: &Place, is_encrypted: bool) -> any
         db: db?,
     };
     for (_, part) in record.links() {
-        let place = places::look(part, &records::all()?);
+        let path_info = path_info::inspect(part, &records::all()?);
         // A journal that was wiped has lost writes that were acknowledged. An index can be replaced.
-        let is_whole =
-            place.kind == Kind::Other || place.content.is_some() || record.db.as_ref() == Some(part);
+        let is_whole = path_info.kind == PathKind::Other
+            || path_info.content.is_some()
+            || record.db.as_ref() == Some(part);
         ensure!(
-            is_whole && place.owners.is_empty() && place.user.is_none(),
+            is_whole && path_info.owners.is_empty() && path_info.user.is_none(),
             "its part {part} is missing, wiped or in use"
         );
     }

@@ -38,8 +38,8 @@ pub fn apply(backends: &Backends, files: &Files) -> anyhow::Result<()> {
         &[THIS_PROGRAM, "cloud", "backend", "apply", &conf, "--deployed", "--dir", &home],
         Stdio::null(),
     )?;
-    let said = String::from_utf8_lossy(&done.stderr);
-    ensure!(done.status.success(), "{}", said.trim());
-    said.lines().for_each(|line| say(Level::Warning, line.trim_start_matches("warning: ")));
+    let message = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "{}", message.trim());
+    message.lines().for_each(|line| say(Level::Warning, line.trim_start_matches("warning: ")));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The cloud's services and its agents.
 
 use super::cluster::Ceph;
-use super::system::{entries, exists, give, in_memory, put, say, word};
+use super::system::{entries, exists, give, in_memory, put, read_trimmed, say};
 use super::{setup, units};
 use crate::cloud_needs::{COMPUTE_PACKAGES, OPTIONAL_PACKAGES, PGS, POOLS, users};
 use crate::data_pools;
@@ -53,7 +53,7 @@ pub fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::R
     let (home, flags) = (units::home(daemon), format!("FLAGS={flags}"));
     let files =
         [(format!("{home}.flags"), flags.as_str())].into_iter().chain(secret.map(|s| (home + "/secret", s)));
-    for (path, text) in files.filter(|(path, text)| !word(path).is_ok_and(|old| old == text.trim())) {
+    for (path, text) in files.filter(|(path, text)| !read_trimmed(path).is_ok_and(|old| old == text.trim())) {
         if units::state(daemon)?.runs() {
             units::stop(daemon)?;
         }
@@ -69,7 +69,7 @@ pub fn home() -> PathBuf {
 }
 
 fn has_tls_flag() -> bool {
-    word(home().with_extension("flags")).is_ok_and(|flags| flags.contains("--tls"))
+    read_trimmed(home().with_extension("flags")).is_ok_and(|flags| flags.contains("--tls"))
 }
 
 /// True if the cloud began with TLS, or was switched to it.
@@ -78,11 +78,11 @@ pub fn has_tls() -> bool {
 }
 
 /// True if the cloud starts with `--tls`. Only its first start decides that.
-fn starts_with_tls(wanted: Option<bool>) -> anyhow::Result<bool> {
+fn starts_with_tls(desired: Option<bool>) -> anyhow::Result<bool> {
     if !home().join("secret").exists() {
-        return Ok(wanted.unwrap_or(true));
+        return Ok(desired.unwrap_or(true));
     }
-    match (wanted, has_tls()) {
+    match (desired, has_tls()) {
         (Some(true), false) => {
             Err(Failure::new("its cloud has no TLS, and the file says tls = true", "loligo tls enable")
                 .into())
@@ -105,22 +105,22 @@ pub fn start(at: SocketAddr, tls: Option<bool>, keyrings: &Files) -> anyhow::Res
 
 /// True if an `apply` has written the section `[openid]`.
 pub fn has_sign_on() -> bool {
-    word(home().join(OPTIONS)).is_ok_and(|text| text.contains(openid::BEGIN))
+    read_trimmed(home().join(OPTIONS)).is_ok_and(|text| text.contains(openid::BEGIN))
 }
 
 /// A member that does not start with the new options gets its old ones back. `spare` waits until the others
 /// can do without this one.
 pub fn set_sign_on(
-    wanted: Option<&OpenId>,
+    desired: Option<&OpenId>,
     files: &Files,
     spare: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let [path, ca] = [OPTIONS, "openid-ca.pem"].map(|name| home().join(name).display().to_string());
     let file = |name: &String| files.get(name).with_context(|| format!("{name} was not sent"));
     let mut section = String::new();
-    if let Some(wanted) = wanted {
-        section = wanted.section(file(&wanted.client_secret_file)?, &ca).map_err(anyhow::Error::msg)?;
-        wanted.ca_file.iter().try_for_each(|name| put(&ca, file(name)?, 0o644, "loligo"))?;
+    if let Some(desired) = desired {
+        section = desired.section(file(&desired.client_secret_file)?, &ca).map_err(anyhow::Error::msg)?;
+        desired.ca_file.iter().try_for_each(|name| put(&ca, file(name)?, 0o644, "loligo"))?;
     }
     let old = if exists(&path) { std::fs::read_to_string(&path)? } else { String::new() };
     let new = openid::with_section(&old, &section);
@@ -134,7 +134,7 @@ pub fn set_sign_on(
 }
 
 pub fn login() -> anyhow::Result<Files> {
-    let read = |name: &str| Ok((name.to_owned(), word(home().join(name))? + "\n"));
+    let read = |name: &str| Ok((name.to_owned(), read_trimmed(home().join(name))? + "\n"));
     let cas = [CA, CONSOLE_CA].into_iter().filter(|name| home().join(name).exists());
     cas.chain([files::OPENRC, files::CLOUDS]).map(read).collect()
 }

@@ -1,6 +1,6 @@
 //! [`Ceph`]: commands for the cluster, and the waits that keep its data safe.
 
-use super::system::{self, PATIENCE, in_memory, say, wait, word};
+use super::system::{self, TIMEOUT, in_memory, read_trimmed, say, wait};
 use super::units;
 use crate::package::THIS_PROGRAM;
 use crate::wire::Level;
@@ -52,7 +52,7 @@ impl Ceph {
 
     /// With the key of this host's monitor.
     pub fn monitor() -> anyhow::Result<Ceph> {
-        Ceph::at_own_mon("mon.", &word(units::home(&own_mon()?) + "/keyring")?)
+        Ceph::at_own_mon("mon.", &read_trimmed(units::home(&own_mon()?) + "/keyring")?)
     }
 
     /// `ceph.conf` may be behind the map, so the monitor is asked for its address.
@@ -83,8 +83,8 @@ impl Ceph {
     }
 
     /// The same for a tool's secrets, which are not shown.
-    pub fn ask_tool(&self, tool: &str, words: &[&str]) -> anyhow::Result<String> {
-        system::ask(&self.tool_line(tool, words))
+    pub fn query_tool(&self, tool: &str, words: &[&str]) -> anyhow::Result<String> {
+        system::read_output(&self.tool_line(tool, words))
     }
 
     fn tool_line<'a>(&'a self, tool: &'a str, words: &[&'a str]) -> Vec<&'a str> {
@@ -100,17 +100,17 @@ impl Ceph {
         system::feed(&self.line(words), input)
     }
 
-    pub fn ask(&self, words: &[&str]) -> anyhow::Result<String> {
-        system::ask(&self.line(words))
+    pub fn query(&self, words: &[&str]) -> anyhow::Result<String> {
+        system::read_output(&self.line(words))
     }
 
     fn json(&self, words: &[&str]) -> anyhow::Result<Value> {
-        Ok(serde_json::from_str(&self.ask(&[words, &["--format=json"]].concat())?)?)
+        Ok(serde_json::from_str(&self.query(&[words, &["--format=json"]].concat())?)?)
     }
 
     /// A user's keyring. A user that is there keeps its key and its rights.
     pub fn keyring(&self, name: &str, caps: &[&str]) -> anyhow::Result<String> {
-        let get = || self.ask(&["auth", "get", name]);
+        let get = || self.query(&["auth", "get", name]);
         get().or_else(|_| self.run(&[&["auth", "get-or-create", name], caps].concat()).and_then(|_| get()))
     }
 
@@ -163,16 +163,16 @@ impl Ceph {
     }
 
     pub fn drop_mon(&self, name: &str) -> anyhow::Result<()> {
-        wait(PATIENCE, || self.ask(&["mon", "ok-to-rm", name]))?;
+        wait(TIMEOUT, || self.query(&["mon", "ok-to-rm", name]))?;
         self.run(&["mon", "rm", name]).map(drop)
     }
 
     pub fn await_spare(&self, daemon: &Daemon) -> anyhow::Result<()> {
         let name = daemon.to_string();
         let (kind, id) = name.split_once('.').context("only monitors, OSDs and MDSs can be spared")?;
-        wait(PATIENCE, || {
+        wait(TIMEOUT, || {
             self.check_pgs("active", |_| true)?;
-            match self.ask(&[kind, "ok-to-stop", id]) {
+            match self.query(&[kind, "ok-to-stop", id]) {
                 // (Stock's spelling.) Waiting would bring no standby.
                 Err(e) if e.to_string().contains("insufficent standby") => {
                     say(
@@ -199,8 +199,8 @@ impl Ceph {
     }
 
     /// Succeeds when every PG is active, and its state passes a test.
-    fn check_pgs(&self, wanted: &str, passes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-        check_pgs(&self.json(&["osd", "dump"])?, &self.json(&["pg", "dump", "pgs"])?, wanted, passes)
+    fn check_pgs(&self, expected: &str, passes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+        check_pgs(&self.json(&["osd", "dump"])?, &self.json(&["pg", "dump", "pgs"])?, expected, passes)
     }
 
     fn check_clean(&self) -> anyhow::Result<()> {
@@ -208,7 +208,7 @@ impl Ceph {
     }
 
     pub fn await_clean(&self) -> anyhow::Result<()> {
-        wait(PATIENCE, || self.check_clean())
+        wait(TIMEOUT, || self.check_clean())
             .map_err(|e| Failure::new(format!("{e:#}"), "ceph health detail").into())
     }
 
@@ -241,7 +241,7 @@ impl Ceph {
             let mut dead = ids.iter().filter(|id| node(**id).is_none());
             dead.try_for_each(|id| self.run(&["osd", "out", &id.to_string()]).map(drop))?;
         }
-        let drained = wait(PATIENCE, || {
+        let drained = wait(TIMEOUT, || {
             // A PG that still recovers may need an object that only a dead OSD has.
             self.check_pgs("safe without these OSDs", |state| {
                 !state.contains("recover") && !state.contains("unfound")
@@ -250,7 +250,7 @@ impl Ceph {
                 self.check_pgs("at their new places", |state| {
                     state.contains("clean") && !state.contains("remapped")
                 })?;
-                self.ask(&["osd", "safe-to-destroy", &osd.id.to_string()])?;
+                self.query(&["osd", "safe-to-destroy", &osd.id.to_string()])?;
             }
             Ok(())
         });
@@ -261,7 +261,7 @@ impl Ceph {
     }
 
     pub fn await_down(&self, id: u32) -> anyhow::Result<()> {
-        wait(PATIENCE, || {
+        wait(TIMEOUT, || {
             ensure!(!self.facts()?.osds.iter().any(|o| o.id == id && o.is_up), "osd.{id} is still up");
             Ok(())
         })
@@ -281,10 +281,10 @@ impl Ceph {
     }
 
     /// A warning is no failure of the deployment: it may be of a pool, a flag or a recovery.
-    pub fn tell_health(&self) -> anyhow::Result<()> {
+    pub fn report_health(&self) -> anyhow::Result<()> {
         let start = std::time::Instant::now();
-        let health = wait(PATIENCE, || {
-            let health = self.ask(&["health"])?;
+        let health = wait(TIMEOUT, || {
+            let health = self.query(&["health"])?;
             ensure!(health.starts_with("HEALTH_OK") || start.elapsed() > SETTLING, "{}", health.trim());
             Ok(health)
         })?;
@@ -297,7 +297,7 @@ impl Ceph {
         Ok(())
     }
 
-    pub fn tell_level(&self) -> anyhow::Result<()> {
+    pub fn report_level(&self) -> anyhow::Result<()> {
         let status: levels::Status = serde_json::from_value(self.json(&["format-level", "status"])?)?;
         say(Level::Info, &format!("storage: {status}"));
         say(Level::Info, "to keep this release, and begin its new formats: loligo deploy finalize");
@@ -307,7 +307,7 @@ impl Ceph {
 }
 
 /// A PG's report counts only if all its OSDs are up, and have not started anew since.
-fn check_pgs(map: &Value, pgs: &Value, wanted: &str, passes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+fn check_pgs(map: &Value, pgs: &Value, expected: &str, passes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     let is_fresh = |pg: &Value, id: &Value| {
         let osd = list(&map["osds"]).iter().find(|o| o["osd"] == *id);
         osd.is_some_and(|o| o["up"] == 1 && o["up_from"].as_u64() <= pg["reported_epoch"].as_u64())
@@ -324,7 +324,7 @@ fn check_pgs(map: &Value, pgs: &Value, wanted: &str, passes: impl Fn(&str) -> bo
     let sum = |key: &str| pgs.iter().filter_map(|pg| pg["stat_sum"][key].as_u64()).sum::<u64>();
     ensure!(
         good == all,
-        "{good} of {all} PGs are {wanted}; {} objects have moved",
+        "{good} of {all} PGs are {expected}; {} objects have moved",
         sum("num_objects_recovered")
     );
     Ok(())

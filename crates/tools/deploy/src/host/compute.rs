@@ -1,7 +1,7 @@
 //! What compute hosts offer to servers: `loligo cloud host reserve` and `loligo cloud cpu`, at a member.
 
 use super::members::{query, run_at_member};
-use super::system::{PATIENCE, say, wait};
+use super::system::{TIMEOUT, say, wait};
 use crate::wire::Level;
 use anyhow::ensure;
 use deploy_core::Failure;
@@ -50,7 +50,7 @@ pub fn choose_cpu(choice: Option<&CpuChoice>, hosts: &[String]) -> anyhow::Resul
         Err(e) if needs_upgrade(&e) => return choice.map_or(Ok(()), |_| Err(upgrade_first("CPU models"))),
         other => drop(other?),
     }
-    let reported = wait(PATIENCE, || {
+    let reported = wait(TIMEOUT, || {
         let late: Vec<String> = report()?.unreported.into_iter().filter(|h| hosts.contains(h)).collect();
         ensure!(late.is_empty(), "no processor is reported by {}", late.join(", "));
         Ok(())

@@ -3,7 +3,7 @@
 //! systemd starts, restarts and stops it with the host's monitor. So upgrades and removals need no step for
 //! it.
 
-use super::system::{self, PATIENCE, ask, exists, give, put, run, say, wait, word};
+use super::system::{self, TIMEOUT, exists, give, put, read_output, read_trimmed, run, say, wait};
 use crate::wire::Level;
 use anyhow::Context;
 use std::fs::DirBuilder;
@@ -23,24 +23,24 @@ pub fn start(monitor: &str, at: SocketAddr) -> anyhow::Result<()> {
     let (unit, flags) = (unit(monitor), format!("FLAGS=--listen={at}"));
     DirBuilder::new().recursive(true).mode(0o700).create(HOME)?;
     give(HOME, SYSTEM_USER)?;
-    if !word(FLAGS).is_ok_and(|old| old == flags) {
+    if !read_trimmed(FLAGS).is_ok_and(|old| old == flags) {
         run(&["systemctl", "stop", &unit])?;
         put(FLAGS, &flags, 0o600, "root")?;
     }
-    if ask(&["systemctl", "is-enabled", &unit]).is_err() {
+    if read_output(&["systemctl", "is-enabled", &unit]).is_err() {
         run(&["systemctl", "enable", &unit])?;
         system::sync()?;
     }
-    if ask(&["systemctl", "is-active", &unit]).is_err() {
+    if read_output(&["systemctl", "is-active", &unit]).is_err() {
         put(&format!("{HOME}/url"), "", 0o644, SYSTEM_USER)?;
         run(&["systemctl", "restart", &unit])?;
     }
     let serves = || {
-        let url = word(format!("{HOME}/url")).ok().filter(|url| !url.is_empty());
+        let url = read_trimmed(format!("{HOME}/url")).ok().filter(|url| !url.is_empty());
         TcpStream::connect(at)?;
         url.context("it has not started")
     };
-    match wait(PATIENCE / 8, serves) {
+    match wait(TIMEOUT / 8, serves) {
         Ok(url) => {
             say(Level::Info, &format!("the web page is at {url}; log in with a Ceph user and its key"))
         }

@@ -1,6 +1,6 @@
 //! [`Device`]: a disk or a partition, by sysfs and the tools of util-linux.
 
-use super::system::{self, ask, entries, exists, feed, name_of, run, wait, word};
+use super::system::{self, entries, exists, feed, name_of, read_output, read_trimmed, run, wait};
 use anyhow::{Context, ensure};
 use deploy_core::layout::Extent;
 use rustix::fs::{OFlags, major, minor};
@@ -55,7 +55,7 @@ pub fn all() -> Vec<String> {
 /// All mounts: the device's `major:minor`, and the folder.
 fn mounts() -> anyhow::Result<Vec<(String, String)>> {
     let row = |line: &str| Some((line.split(' ').nth(2)?.to_owned(), line.split(' ').nth(4)?.to_owned()));
-    Ok(word("/proc/self/mountinfo")?.lines().filter_map(row).collect())
+    Ok(read_trimmed("/proc/self/mountinfo")?.lines().filter_map(row).collect())
 }
 
 /// Unmounts a folder, if something is mounted there. A link leads to the operator's own mount, which stays.
@@ -70,7 +70,7 @@ pub fn unmount(folder: &str) -> anyhow::Result<()> {
 
 /// udev reads a table anew after each write to its disk. Partitions vanish for that moment.
 fn settle() -> anyhow::Result<()> {
-    ask(&["udevadm", "settle"]).map(drop)
+    read_output(&["udevadm", "settle"]).map(drop)
 }
 
 impl Device {
@@ -88,7 +88,7 @@ impl Device {
 
     /// Its number, if it is a partition.
     pub fn number(&self) -> Option<String> {
-        word(self.sys.join("partition")).ok()
+        read_trimmed(self.sys.join("partition")).ok()
     }
 
     fn disk(&self) -> Device {
@@ -100,12 +100,12 @@ impl Device {
     }
 
     pub fn bytes(&self) -> anyhow::Result<u64> {
-        Ok(word(self.sys.join("size"))?.parse::<u64>()? * 512)
+        Ok(read_trimmed(self.sys.join("size"))?.parse::<u64>()? * 512)
     }
 
     /// A partition's place on its disk.
     pub fn mib(&self) -> anyhow::Result<Range<u64>> {
-        let start = word(self.sys.join("start"))?.parse::<u64>()? * 512;
+        let start = read_trimmed(self.sys.join("start"))?.parse::<u64>()? * 512;
         Ok(start / MIB..(start + self.bytes()?).div_ceil(MIB))
     }
 
@@ -121,7 +121,8 @@ impl Device {
 
     /// The rows of a disk's table; a partition's own row. A disk without a table has none.
     pub fn entries(&self) -> Vec<Entry> {
-        let table = ask(&["partx", "--raw", "--noheadings", "--output=NR,TYPE,UUID", &self.disk().path]);
+        let table =
+            read_output(&["partx", "--raw", "--noheadings", "--output=NR,TYPE,UUID", &self.disk().path]);
         let row = |line: &str| {
             let mut words = line.split(' ').map(str::to_owned);
             Some(Entry { number: words.next()?, code: words.next()?, guid: words.next()? })
@@ -162,7 +163,7 @@ impl Device {
 
     /// The folder at which it is mounted.
     pub fn mounted(&self) -> anyhow::Result<Option<String>> {
-        let own = word(self.sys.join("dev"))?;
+        let own = read_trimmed(self.sys.join("dev"))?;
         Ok(mounts()?.into_iter().find(|(device, _)| *device == own).map(|(_, folder)| folder))
     }
 
@@ -219,7 +220,7 @@ impl Device {
     }
 
     /// Adds the partitions that the table lacks, and waits for their nodes. A disk without any gets a GPT.
-    pub fn add_partitions(&self, wanted: &[NewPartition]) -> anyhow::Result<()> {
+    pub fn add_partitions(&self, desired: &[NewPartition]) -> anyhow::Result<()> {
         let table = self.entries();
         // A failed read looks like an empty table, and a new GPT would drop the journals of other OSDs.
         ensure!(
@@ -228,7 +229,7 @@ impl Device {
             self.path
         );
         let mut script = String::new();
-        for ((name, code), link, extent) in wanted {
+        for ((name, code), link, extent) in desired {
             let guid = link.trim_start_matches(BY_GUID);
             if !table.iter().any(|e| e.guid == guid) {
                 let start = extent.start_mib.map(|n| format!("start={n}MiB, ")).unwrap_or_default();
@@ -246,7 +247,7 @@ impl Device {
             settle()?;
             run(&["partx", "--update", &self.path])?;
             settle()?;
-            wanted.iter().try_for_each(|(_, link, _)| Device::at(link).map(drop))
+            desired.iter().try_for_each(|(_, link, _)| Device::at(link).map(drop))
         })
     }
 

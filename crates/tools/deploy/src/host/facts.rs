@@ -2,7 +2,7 @@
 
 use super::cluster::{Ceph, own_mon};
 use super::system::{exists, wait};
-use super::{cloud, devices, members, places, records, setup, units};
+use super::{cloud, devices, members, path_info, records, setup, units};
 use anyhow::{Context, ensure};
 use deploy_core::Daemon;
 use deploy_core::disks::Record;
@@ -24,7 +24,7 @@ fn memory_mib() -> anyhow::Result<u64> {
 }
 
 /// Looks at this host, and at some paths. `None` means all disks and partitions.
-pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
+pub fn gather(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
     let is_supported = exists("/run/systemd/system") && exists("/var/lib/dpkg");
     ensure!(is_supported, "Platform is not supported: a host needs systemd and dpkg");
     let osds = records::all()?;
@@ -51,10 +51,10 @@ pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         cloud_has_tls: cloud::has_tls(),
         cloud_has_sign_on: cloud::has_sign_on(),
         has_mirror: exists(super::steward::MIRROR_HOME),
-        serves_disks: exists(&format!("{}/keyring", super::orders::HOME)),
+        serves_disks: exists(&format!("{}/keyring", super::disk_jobs::HOME)),
         is_rebooting: super::reboot::is_pending(),
         lost: osds.iter().filter(|r| !r.parts().all(|p| exists(p))).filter_map(Record::ready).collect(),
-        places: paths.iter().map(|path| places::look(path, &osds)).collect(),
+        paths: paths.iter().map(|path| path_info::inspect(path, &osds)).collect(),
         osds,
     })
 }

@@ -2,7 +2,7 @@
 
 use super::cloud::run_with;
 use super::cluster::Ceph;
-use super::system::{exists, give, in_memory, put, word};
+use super::system::{exists, give, in_memory, put, read_trimmed};
 use super::units;
 use crate::wire::Files;
 use deploy_core::{Daemon, files};
@@ -33,7 +33,7 @@ fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {
     give(&home, &user)?;
     // The text has the rights, too. A running gateway would keep the old ones in its tickets.
     let path = format!("{home}/keyring");
-    if !word(&path).is_ok_and(|old| old == keyring.trim()) {
+    if !read_trimmed(&path).is_ok_and(|old| old == keyring.trim()) {
         if units::state(daemon)?.runs() {
             units::stop(daemon)?;
         }
@@ -49,8 +49,8 @@ pub fn start_iscsi(at: IpAddr, keyring: &str) -> anyhow::Result<()> {
 pub fn prepare_s3(data_pool: Option<&str>) -> anyhow::Result<Files> {
     let (ceph, flag) = (Ceph::admin()?, data_pool.map(|pool| format!("--data-pool={pool}")));
     ceph.run_tool("s3", &Vec::from_iter(["init"].into_iter().chain(flag.as_deref())))?;
-    let print = |what| anyhow::Ok(ceph.ask_tool("s3", &[what])?.trim().to_owned() + "\n");
-    let keyring = ceph.ask(&["auth", "get", "client.s3"])?;
+    let print = |what| anyhow::Ok(ceph.query_tool("s3", &[what])?.trim().to_owned() + "\n");
+    let keyring = ceph.query(&["auth", "get", "client.s3"])?;
     let all =
         [(files::S3, keyring), (files::S3_MASTER_KEY, print("master-key")?), (files::S3_CA, print("ca")?)];
     Ok(all.map(|(name, text)| (name.to_owned(), text)).into())

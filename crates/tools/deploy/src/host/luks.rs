@@ -6,7 +6,7 @@
 use super::cluster::Ceph;
 use super::devices::{APPEARING, BY_GUID, Device};
 use super::setup;
-use super::system::{ask, entries, exists, feed, name_of, run, wait};
+use super::system::{entries, exists, feed, name_of, read_output, run, wait};
 use anyhow::{Context, anyhow};
 use deploy_core::Failure;
 use deploy_core::disks::Record;
@@ -46,7 +46,7 @@ pub struct Lockbox {
 impl Lockbox {
     /// Reads it from the header of an OSD's home.
     pub fn on(home: &str) -> anyhow::Result<Lockbox> {
-        let token = ask(&["cryptsetup", "token", "export", "--token-id=0", home]);
+        let token = read_output(&["cryptsetup", "token", "export", "--token-id=0", home]);
         let token: Value = serde_json::from_str(&token.context("its LUKS header has no lockbox")?)?;
         let text = |key: &str| token[key].as_str().context("its lockbox is damaged");
         // The disk may be a stranger's, and both values go into a keyring.
@@ -67,9 +67,13 @@ impl Lockbox {
         let name = format!("client.osd-lockbox.{uuid}");
         let ceph = Ceph::login(&name, &format!("[{name}]\n\tkey = {secret}\n"))?;
         // The whole error names a temporary file, and each new name would count as progress of a wait.
-        let answer = ceph.ask(&["config-key", "get", &format!("dm-crypt/osd/{uuid}/luks")]).map_err(|e| {
-            anyhow!("the monitors give no passphrase: {}", e.to_string().lines().last().unwrap_or_default())
-        })?;
+        let answer =
+            ceph.query(&["config-key", "get", &format!("dm-crypt/osd/{uuid}/luks")]).map_err(|e| {
+                anyhow!(
+                    "the monitors give no passphrase: {}",
+                    e.to_string().lines().last().unwrap_or_default()
+                )
+            })?;
         Ok(Passphrase(answer.trim().into()))
     }
 
@@ -80,7 +84,7 @@ impl Lockbox {
 }
 
 fn has_cryptsetup() -> bool {
-    ask(&["cryptsetup", "--version"]).is_ok()
+    read_output(&["cryptsetup", "--version"]).is_ok()
 }
 
 /// Refuses a host that cannot encrypt.
@@ -123,7 +127,7 @@ pub fn outside(path: &str) -> Option<String> {
 
 /// The path at which an OSD reads and writes one of its parts.
 pub fn plain(record: &Record, part: &str) -> String {
-    if record.asked.is_encrypted { inside(part) } else { part.into() }
+    if record.requested.is_encrypted { inside(part) } else { part.into() }
 }
 
 /// False also for a mapping that a pulled disk has left behind.

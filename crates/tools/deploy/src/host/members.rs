@@ -1,6 +1,6 @@
 //! The cloud's members: `loligo cloud member`, `join` and `address` on the package's folder.
 
-use super::system::{PATIENCE, ask, exists, in_memory, put, run, wait, word};
+use super::system::{TIMEOUT, exists, in_memory, put, read_output, read_trimmed, run, wait};
 use super::{setup, units};
 use crate::package::THIS_PROGRAM;
 use crate::wire::Files;
@@ -29,7 +29,7 @@ pub fn operate(words: &[&str]) -> anyhow::Result<()> {
 
 /// The output of such a command that changes nothing.
 pub fn query(words: &[&str]) -> anyhow::Result<String> {
-    ask(&[&[THIS_PROGRAM, "cloud"], words, &["--dir", &home()]].concat())
+    read_output(&[&[THIS_PROGRAM, "cloud"], words, &["--dir", &home()]].concat())
 }
 
 /// Fails without a majority.
@@ -52,7 +52,7 @@ fn votes(role: &str) -> bool {
 
 /// The name of this host's member; none in a cloud that has never had a second one.
 pub fn own_name() -> Option<String> {
-    let file: Value = serde_json::from_str(&word(home() + "/member.json").ok()?).ok()?;
+    let file: Value = serde_json::from_str(&read_trimmed(home() + "/member.json").ok()?).ok()?;
     file["name"].as_str().map(str::to_owned)
 }
 
@@ -67,7 +67,7 @@ pub fn check_voting() -> anyhow::Result<()> {
 /// Waits until the other members are a majority without this host's.
 pub fn await_spare() -> anyhow::Result<()> {
     let own = own_name();
-    wait(PATIENCE, || {
+    wait(TIMEOUT, || {
         let all = roles()?;
         let others = all.iter().filter(|(name, role)| Some(name) != own.as_ref() && votes(role)).count();
         ensure!(others > all.len() / 2, "only {others} of the cloud's {} members would be up", all.len());
@@ -77,12 +77,12 @@ pub fn await_spare() -> anyhow::Result<()> {
 
 /// The same, unless the cloud is too small ever to spare one.
 pub fn await_spare_if_any() -> anyhow::Result<()> {
-    if wait(PATIENCE, roles)?.len() < 3 { Ok(()) } else { await_spare() }
+    if wait(TIMEOUT, roles)?.len() < 3 { Ok(()) } else { await_spare() }
 }
 
 /// Removes all members but these.
 pub fn keep(names: &[String]) -> anyhow::Result<()> {
-    let all = wait(PATIENCE, roles)?;
+    let all = wait(TIMEOUT, roles)?;
     if let Some(stranger) = names.iter().find(|name| all.iter().all(|(member, _)| member != *name)) {
         anyhow::bail!(
             "a host has the folder of {stranger}, which is no member of this cloud: move that away"
@@ -93,7 +93,7 @@ pub fn keep(names: &[String]) -> anyhow::Result<()> {
         let surplus = all.into_iter().filter(|(name, _)| !names.contains(name));
         surplus.min_by_key(|(_, role)| votes(role)).map(|(name, _)| name)
     };
-    wait(PATIENCE, || {
+    wait(TIMEOUT, || {
         while let Some(name) = surplus(roles()?) {
             operate(&["member", "remove", &name])?;
         }
@@ -105,26 +105,26 @@ pub fn keep(names: &[String]) -> anyhow::Result<()> {
 pub fn add(host: &str, at: SocketAddr) -> anyhow::Result<Files> {
     let out = in_memory("")?;
     operate(&["member", "add", host, &at.to_string(), "--out", &out.path().to_string_lossy()])?;
-    Ok([(files::join(host), word(out.path())?)].into())
+    Ok([(files::join(host), read_trimmed(out.path())?)].into())
 }
 
 /// Makes the member's folder, whole or not at all.
 pub fn join(text: &str) -> anyhow::Result<()> {
     let (file, home) = (in_memory(text)?, home());
-    let draft = format!("{home}.joining");
-    if exists(&draft) {
-        fs::remove_dir_all(&draft)?;
+    let temporary = format!("{home}.joining");
+    if exists(&temporary) {
+        fs::remove_dir_all(&temporary)?;
     }
-    run(&[THIS_PROGRAM, "cloud", "join", &file.path().to_string_lossy(), "--dir", &draft])?;
-    run(&["chmod", "700", &draft])?;
-    run(&["chown", "-R", "loligo:loligo", &draft])?;
-    fs::rename(&draft, &home).with_context(|| format!("{home} is in the way: move it aside"))
+    run(&[THIS_PROGRAM, "cloud", "join", &file.path().to_string_lossy(), "--dir", &temporary])?;
+    run(&["chmod", "700", &temporary])?;
+    run(&["chown", "-R", "loligo:loligo", &temporary])?;
+    fs::rename(&temporary, &home).with_context(|| format!("{home} is in the way: move it aside"))
 }
 
 /// Gives the member what it needs to hold the shared address.
 pub fn permit_address() -> anyhow::Result<()> {
     setup::apt_install(&["iproute2"])?;
-    if !word(CAPABILITIES_FILE).is_ok_and(|text| text == CAPABILITIES.trim()) {
+    if !read_trimmed(CAPABILITIES_FILE).is_ok_and(|text| text == CAPABILITIES.trim()) {
         // It stops first, so it never runs without what the file says.
         units::stop(&Daemon::Cloud)?;
         put(CAPABILITIES_FILE, CAPABILITIES, 0o644, "root")?;

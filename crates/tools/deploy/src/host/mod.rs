@@ -8,16 +8,16 @@ mod compute;
 mod dashboard;
 mod db;
 mod devices;
+mod disk_jobs;
 mod facts;
 mod gateways;
 mod luks;
 mod mds;
 mod members;
 mod mon;
-mod orders;
 mod osd;
 mod passphrases;
-mod places;
+mod path_info;
 mod prepare;
 mod reboot;
 mod records;
@@ -28,8 +28,8 @@ mod steward;
 mod system;
 mod units;
 
-pub use facts::look;
-pub use orders::serve as serve_orders;
+pub use disk_jobs::serve as serve_orders;
+pub use facts::gather;
 pub use osd::prestart;
 pub use prepare::examine;
 pub use smart::collect as collect_smart;
@@ -49,7 +49,7 @@ pub fn serve() -> io::Result<()> {
     wire::send(&mut stdout(), &Reply::Hello)?;
     while let Ok(request) = wire::receive(&mut stdin().lock()) {
         let reply = match request {
-            Request::Look(paths) => look(paths).map(|host| Reply::Seen(host.into())),
+            Request::GatherFacts(paths) => gather(paths).map(|host| Reply::Facts(host.into())),
             Request::Take(step, files) => take(&step, &files).map(Reply::Done),
         };
         wire::send(&mut stdout(), &reply.unwrap_or_else(|e| Reply::Failed(wire::failure(e))))?;
@@ -85,8 +85,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::Drain(_) | Step::AwaitDown(_) | Step::Destroy(_) | Step::DropOsd(_) | Step::Weigh(_) => {
             Ceph::admin()?.take_for_osd(step)?;
         }
-        Step::DiskUser(host) => given = orders::make_user(host)?,
-        Step::ServeDisks(_, runs) => orders::set_service(files.values().next().filter(|_| *runs))?,
+        Step::DiskUser(host) => given = disk_jobs::make_user(host)?,
+        Step::ServeDisks(_, runs) => disk_jobs::set_service(files.values().next().filter(|_| *runs))?,
         Step::DropBucket(name) => _ = Ceph::admin()?.run(&["osd", "crush", "rm", name])?,
         Step::RenameBucket(old, new) => {
             _ = Ceph::admin()?.run(&["osd", "crush", "rename-bucket", old, new])?
@@ -120,7 +120,9 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::KeepMembers(names) => members::keep(names)?,
         Step::AddMember(host, at) => given = members::add(host, *at)?,
         Step::JoinCloud(host) => members::join(file(&files::join(host))?)?,
-        Step::SetSignOn(wanted) => cloud::set_sign_on(wanted.as_deref(), files, members::await_spare_if_any)?,
+        Step::SetSignOn(desired) => {
+            cloud::set_sign_on(desired.as_deref(), files, members::await_spare_if_any)?
+        }
         Step::PermitAddress => members::permit_address()?,
         Step::ShareAddress(address) => members::share_address(*address)?,
         Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,
@@ -144,8 +146,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::Retire(Daemon::Agent) => cloud::retire_agent()?,
         Step::Retire(daemon) => units::retire(daemon)?,
         Step::AwaitClean => Ceph::admin()?.await_clean()?,
-        Step::Health => Ceph::admin()?.tell_health()?,
-        Step::TellLevel => Ceph::admin()?.tell_level()?,
+        Step::Health => Ceph::admin()?.report_health()?,
+        Step::TellLevel => Ceph::admin()?.report_level()?,
         Step::FinalizeStorage => _ = Ceph::admin()?.run(&["format-level", "finalize"])?,
         Step::FinalizeCloud => members::operate(&["finalize"])?,
     }

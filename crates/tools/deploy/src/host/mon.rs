@@ -1,7 +1,7 @@
 //! A monitor's store and its keys.
 
 use super::cluster::{Ceph, own_mon};
-use super::system::{give, in_memory, put, run, word};
+use super::system::{give, in_memory, put, read_trimmed, run};
 use super::units;
 use crate::wire::Files;
 use deploy_core::{Daemon, files};
@@ -33,7 +33,7 @@ pub fn join(name: &str, address: IpAddr, keyring: &str) -> anyhow::Result<()> {
     let (ceph, map) = (Ceph::login("mon.", keyring)?, in_memory("")?);
     let path = map.path().to_string_lossy();
     ceph.run(&["mon", "add", name, &address.to_string()])?;
-    ceph.ask(&["mon", "getmap", "-o", &path])?;
+    ceph.query(&["mon", "getmap", "-o", &path])?;
     give(&map, "ceph")?;
     create(name, keyring, &["--monmap", &path])?;
     units::await_serving(&Daemon::Mon(name.into()))
@@ -42,8 +42,8 @@ pub fn join(name: &str, address: IpAddr, keyring: &str) -> anyhow::Result<()> {
 pub fn gather_keys() -> anyhow::Result<Files> {
     let ceph = Ceph::admin()?;
     let mut keys = super::passphrases::of_cluster(&ceph)?;
-    keys.insert(files::MON.into(), word(units::home(&own_mon()?) + "/keyring")? + "\n");
-    keys.insert(files::ADMIN.into(), ceph.ask(&["auth", "get", "client.admin"])?);
+    keys.insert(files::MON.into(), read_trimmed(units::home(&own_mon()?) + "/keyring")? + "\n");
+    keys.insert(files::ADMIN.into(), ceph.query(&["auth", "get", "client.admin"])?);
     for name in ["osd", "mds", "mgr", "rgw"].map(|kind| format!("bootstrap-{kind}")) {
         let keyring = ceph.keyring(&format!("client.{name}"), &["mon", &format!("allow profile {name}")])?;
         keys.insert(format!("ceph.{name}.keyring"), keyring);

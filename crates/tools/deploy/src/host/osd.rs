@@ -2,8 +2,8 @@
 
 use super::devices::{self, APPEARING, BY_GUID, Device};
 use super::luks::{self, Lockbox};
-use super::system::{self, exists, give, run, say, wait, word};
-use super::{adopt, places, records, units};
+use super::system::{self, exists, give, read_trimmed, run, say, wait};
+use super::{adopt, path_info, records, units};
 use crate::wire::Level;
 use anyhow::{Context, ensure};
 use deploy_core::disks::Record;
@@ -14,7 +14,8 @@ use std::path::Path;
 
 /// Refuses a number that an older OSD of this host still has.
 pub fn check_number_is_free(id: u32, uuid: &str) -> anyhow::Result<()> {
-    let other = word(units::home(&Daemon::Osd(id)) + "/fsid").is_ok_and(|u| !u.is_empty() && u != uuid);
+    let other =
+        read_trimmed(units::home(&Daemon::Osd(id)) + "/fsid").is_ok_and(|u| !u.is_empty() && u != uuid);
     if other || records::all()?.iter().any(|r| r.id == Some(id) && r.uuid != uuid) {
         let next = format!("ceph-deploy osd remove {id} --host {}", Failure::HOST);
         return Err(Failure::new(format!("this host still has an older osd.{id}"), next).into());
@@ -49,7 +50,7 @@ pub fn release(record: &Record) -> anyhow::Result<()> {
 
 /// Opens the partitions of an encrypted OSD. While they are open, a restart needs no monitor for this.
 fn unlock(record: &Record) -> anyhow::Result<()> {
-    if !record.asked.is_encrypted || record.parts().all(|part| luks::is_open(part)) {
+    if !record.requested.is_encrypted || record.parts().all(|part| luks::is_open(part)) {
         return Ok(());
     }
     luks::check_host()?;
@@ -64,7 +65,7 @@ fn unlock(record: &Record) -> anyhow::Result<()> {
 /// Only the record names the devices that the user `ceph` gets: that user can change the links in its folder.
 pub fn prestart(id: u32) -> anyhow::Result<()> {
     let Some(record) = records::all()?.into_iter().find(|r| r.id == Some(id)) else { return Ok(()) };
-    ensure!(record.is_ready, "osd.{id} is half made: prepare {} again", record.asked);
+    ensure!(record.is_ready, "osd.{id} is half made: prepare {} again", record.requested);
     wait(APPEARING, || match record.parts().find(|part| !exists(part)) {
         Some(part) if record.db.as_ref() == Some(part) => Err(anyhow::anyhow!(
             "{part}, the index of osd.{id}, is missing: see `ceph-deploy osd replace-db`"
@@ -80,8 +81,8 @@ pub fn prestart(id: u32) -> anyhow::Result<()> {
 
 /// Starts all OSDs at a path.
 pub fn activate(path: &str) -> anyhow::Result<()> {
-    let place = places::look(path, &records::all()?);
-    let records = if place.osds.is_empty() { adopt::adopt(&place) } else { Ok(place.osds) };
+    let path_info = path_info::inspect(path, &records::all()?);
+    let records = if path_info.osds.is_empty() { adopt::adopt(&path_info) } else { Ok(path_info.osds) };
     let osds = records.and_then(|records| {
         let osds: Vec<Daemon> = records.iter().filter_map(Record::ready).map(Daemon::Osd).collect();
         ensure!(!osds.is_empty(), "it is half made");
@@ -116,12 +117,12 @@ pub fn retire(id: u32) -> anyhow::Result<()> {
 }
 
 pub fn zap(path: &str) -> anyhow::Result<()> {
-    let place = places::look(path, &records::all()?);
-    place.check_zap()?;
+    let path_info = path_info::inspect(path, &records::all()?);
+    path_info.check_zap()?;
     // Only half-made OSDs are left as owners.
-    place.owners.iter().filter(|r| r.asked.is_encrypted).try_for_each(release)?;
+    path_info.owners.iter().filter(|r| r.requested.is_encrypted).try_for_each(release)?;
     Device::at(path)?.zap()?;
-    for begun in &place.osds {
+    for begun in &path_info.osds {
         records::remove(begun)?;
         if let Some(id) = begun.id {
             say(

@@ -22,7 +22,7 @@ pub fn of_osd(uuid: &str, passphrase: &str, lockbox_secret: Option<&str>) -> Fil
 
 /// The files of all OSDs whose passphrases the monitors have.
 pub fn of_cluster(ceph: &Ceph) -> anyhow::Result<Files> {
-    let dump = ceph.ask(&["config-key", "dump", "dm-crypt/osd/"])?;
+    let dump = ceph.query(&["config-key", "dump", "dm-crypt/osd/"])?;
     let dump: BTreeMap<String, String> = serde_json::from_str(&dump)?;
 
     let mut all = Files::new();
@@ -31,7 +31,7 @@ pub fn of_cluster(ceph: &Ceph) -> anyhow::Result<Files> {
             continue;
         };
         // The passphrase is worth saving even if its user is gone.
-        let secret = ceph.ask(&["auth", "get-key", &format!("client.osd-lockbox.{uuid}")]).ok();
+        let secret = ceph.query(&["auth", "get-key", &format!("client.osd-lockbox.{uuid}")]).ok();
         all.extend(of_osd(uuid, passphrase, secret.as_deref().map(str::trim)));
     }
     Ok(all)

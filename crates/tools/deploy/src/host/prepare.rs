@@ -6,46 +6,46 @@
 use super::cluster::Ceph;
 use super::devices::{BLOCK, BY_GUID, DATA, DB, Device, JOURNAL};
 use super::secrets::{self, Secrets};
-use super::system::{self, ask, entries, exists, give, new_uuid, put, run, say, word};
-use super::{adopt, luks, osd, passphrases, places, records, setup, units};
+use super::system::{self, entries, exists, give, new_uuid, put, read_output, read_trimmed, run, say};
+use super::{adopt, luks, osd, passphrases, path_info, records, setup, units};
 use crate::wire::{Files, Level};
 use anyhow::{Context, ensure};
 use deploy_core::Daemon;
 use deploy_core::disks::{Disks, LINKS, Record};
 use deploy_core::layout::Layout;
-use deploy_core::places::{Kind, Place, Places};
+use deploy_core::path_info::{OsdPaths, PathInfo, PathKind};
 use std::fs;
 use std::os::unix::fs::symlink;
 
 /// The findings for a new OSD, and its layout. `None` if it exists. Nothing is written.
-pub fn examine(asked: &Disks, share: u32) -> anyhow::Result<Option<(Places, Layout)>> {
+pub fn examine(requested: &Disks, share: u32) -> anyhow::Result<Option<(OsdPaths, Layout)>> {
     let known = records::all()?;
-    let places = Places::of(asked, |path| places::look(path, &known));
-    if places.data.existing(asked, share)?.is_some() {
+    let osd_paths = OsdPaths::of(requested, |path| path_info::inspect(path, &known));
+    if osd_paths.data.existing(requested, share)?.is_some() {
         return Ok(None);
     }
-    places.check_new(asked, share)?;
-    if asked.is_encrypted {
+    osd_paths.check_new(requested, share)?;
+    if requested.is_encrypted {
         luks::check_host()?;
     }
-    let layout = Layout::new(&setup::conf()?, asked, &places, share)?;
-    Ok(Some((places, layout)))
+    let layout = Layout::new(&setup::conf()?, requested, &osd_paths, share)?;
+    Ok(Some((osd_paths, layout)))
 }
 
 /// Makes an OSD, and gives the copies of its secrets if it is encrypted.
 pub fn prepare(
-    asked: &Disks,
+    requested: &Disks,
     share: u32,
     id: Option<u32>,
     fs_type: Option<&str>,
     bootstrap: &str,
 ) -> anyhow::Result<Files> {
-    let Some((places, layout)) = examine(asked, share)? else { return Ok(Files::new()) };
+    let Some((osd_paths, layout)) = examine(requested, share)? else { return Ok(Files::new()) };
     let ceph = Ceph::login("client.bootstrap-osd", bootstrap)?;
-    ceph.ask(&["fsid"]).context("the cluster does not take the key client.bootstrap-osd")?;
-    let begun = places.data.osd(share);
-    let mut record = begun.cloned().map_or_else(|| begin(asked, share, &places), Ok)?;
-    partition(&record, &places, &layout)?;
+    ceph.query(&["fsid"]).context("the cluster does not take the key client.bootstrap-osd")?;
+    let begun = osd_paths.data.osd(share);
+    let mut record = begun.cloned().map_or_else(|| begin(requested, share, &osd_paths), Ok)?;
+    partition(&record, &osd_paths, &layout)?;
 
     let (secrets, id) = (Secrets::of(&record, begun.is_some())?, id.map(|id| id.to_string()));
     let words = [&["-i", "-", "osd", "new", &record.uuid], id.as_deref().as_slice()].concat();
@@ -64,7 +64,7 @@ pub fn prepare(
     let is_whole = begun.is_some()
         && secrets.luks.iter().all(|(_, passphrase)| luks::open(&record.home, passphrase).is_ok())
         && osd::mount(&record, id).is_ok()
-        && word(format!("{home}/ready")).is_ok_and(|r| r == "ready");
+        && read_trimmed(format!("{home}/ready")).is_ok_and(|r| r == "ready");
     if !is_whole {
         osd::release(&record)?;
         make_file_system(&record, &secrets, fs_type)?;
@@ -86,26 +86,26 @@ pub fn prepare(
     Ok(passphrases::of_osd(&record.uuid, passphrase.expose(), Some(&lockbox.secret)))
 }
 
-fn begin(asked: &Disks, share: u32, places: &Places) -> anyhow::Result<Record> {
-    let Places { data, journal, db } = places;
+fn begin(requested: &Disks, share: u32, osd_paths: &OsdPaths) -> anyhow::Result<Record> {
+    let OsdPaths { data, journal, db } = osd_paths;
     let uuid = new_uuid();
     let new_link = || format!("{BY_GUID}{}", new_uuid());
-    let name = |place: &Place, on_disk: String| match place.kind {
-        Kind::Disk => Ok(on_disk),
-        Kind::Partition => Device::at(&place.real)?.link(),
-        _ => Ok(place.real.clone()),
+    let name = |path_info: &PathInfo, on_disk: String| match path_info.kind {
+        PathKind::Disk => Ok(on_disk),
+        PathKind::Partition => Device::at(&path_info.real)?.link(),
+        _ => Ok(path_info.real.clone()),
     };
-    let is_disk = data.kind == Kind::Disk;
+    let is_disk = data.kind == PathKind::Disk;
     let journal = journal.as_ref().or(is_disk.then_some(data));
     let record = Record {
         id: None,
         is_ready: false,
-        asked: asked.clone(),
+        requested: requested.clone(),
         share,
         home: name(data, format!("{BY_GUID}{uuid}"))?,
         block: is_disk.then(new_link),
-        journal: journal.map(|place| name(place, new_link())).transpose()?,
-        db: db.as_ref().map(|place| name(place, new_link())).transpose()?,
+        journal: journal.map(|path_info| name(path_info, new_link())).transpose()?,
+        db: db.as_ref().map(|path_info| name(path_info, new_link())).transpose()?,
         uuid,
     };
     secrets::begin(&record)?;
@@ -113,23 +113,23 @@ fn begin(asked: &Disks, share: u32, places: &Places) -> anyhow::Result<Record> {
     Ok(record)
 }
 
-fn partition(record: &Record, places: &Places, layout: &Layout) -> anyhow::Result<()> {
+fn partition(record: &Record, osd_paths: &OsdPaths, layout: &Layout) -> anyhow::Result<()> {
     let journal = record.journal.as_deref().map(|link| (JOURNAL, link, layout.journal));
     let db = record.db.as_deref().zip(layout.db).map(|(link, extent)| (DB, link, extent));
     if let Some(block) = &record.block {
-        let disk = Device::at(&places.data.real)?;
-        let strays = places.data.strays_in(record.asked.osds_per_device, record.share);
+        let disk = Device::at(&osd_paths.data.real)?;
+        let strays = osd_paths.data.strays_in(record.requested.osds_per_device, record.share);
         strays
             .filter(|s| s.is_free)
             .try_for_each(|stray| disk.delete_partition(&Device::at(&stray.path)?))?;
         let mut all = vec![(DATA, record.home.as_str(), layout.home)];
-        all.extend(journal.filter(|_| places.journal.is_none()));
+        all.extend(journal.filter(|_| osd_paths.journal.is_none()));
         all.push((BLOCK, block, layout.block));
         disk.add_partitions(&all)?;
     }
-    for (place, new) in [(&places.journal, journal), (&places.db, db)] {
-        if let (Some(disk), Some(new)) = (place, new)
-            && disk.kind == Kind::Disk
+    for (path_info, new) in [(&osd_paths.journal, journal), (&osd_paths.db, db)] {
+        if let (Some(disk), Some(new)) = (path_info, new)
+            && disk.kind == PathKind::Disk
             && !exists(new.1)
         {
             Device::at(&disk.real)?.add_partitions(&[new])?;
@@ -140,9 +140,9 @@ fn partition(record: &Record, places: &Places, layout: &Layout) -> anyhow::Resul
 
 /// Makes a partition of a half-made OSD blank, unless somebody has used it since.
 fn clear(record: &Record, secrets: &Secrets, link: &str) -> anyhow::Result<()> {
-    let place = places::look(link, &records::all()?);
-    ensure!(place.owners.contains(record), "{} has got other content: zap it first", place.real);
-    place.check_zap()?;
+    let path_info = path_info::inspect(link, &records::all()?);
+    ensure!(path_info.owners.contains(record), "{} has got other content: zap it first", path_info.real);
+    path_info.check_zap()?;
     Device::at(link)?.wipe()?;
     secrets.luks.iter().try_for_each(|(lockbox, passphrase)| luks::format(record, link, lockbox, passphrase))
 }
@@ -154,14 +154,15 @@ fn make_file_system(record: &Record, secrets: &Secrets, fs_type: Option<&str>) -
     }
     clear(record, secrets, home)?;
     let device = &luks::plain(record, home);
-    match fs_type.map_or_else(|| ask(&["mkfs.xfs", "-V"]).is_ok(), |kind| kind == "xfs") {
+    match fs_type.map_or_else(|| read_output(&["mkfs.xfs", "-V"]).is_ok(), |kind| kind == "xfs") {
         true => run(&["mkfs.xfs", "-q", "-i", "size=2048", "-m", &format!("uuid={uuid}"), device]).map(drop),
         false => run(&["mkfs.ext4", "-q", "-m0", "-U", uuid, device]).map(drop),
     }
 }
 
 fn make_store(record: &Record, secrets: &Secrets, id: u32, home: &str) -> anyhow::Result<()> {
-    let other = word(format!("{home}/fsid")).ok().filter(|uuid| !uuid.is_empty() && *uuid != record.uuid);
+    let other =
+        read_trimmed(format!("{home}/fsid")).ok().filter(|uuid| !uuid.is_empty() && *uuid != record.uuid);
     ensure!(other.is_none(), "{} has got another OSD", record.home);
     // An earlier attempt may have left these in a folder.
     let left: Vec<String> = ["ready"].iter().chain(&LINKS).map(|name| format!("{home}/{name}")).collect();

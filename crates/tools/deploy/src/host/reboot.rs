@@ -2,7 +2,7 @@
 
 use super::cluster::Ceph;
 use super::members;
-use super::system::{PATIENCE, exists, run, wait};
+use super::system::{TIMEOUT, exists, run, wait};
 use anyhow::Context;
 
 /// `/run` is empty again after a boot.
@@ -24,13 +24,13 @@ pub fn drain(host: &str) -> anyhow::Result<()> {
 
 /// A fence may stand for some minutes after the host is back.
 pub fn give_back(host: &str) -> anyhow::Result<()> {
-    wait(PATIENCE * 5, || members::operate(&["host", "enable", host, "--drained"]))
+    wait(TIMEOUT * 5, || members::operate(&["host", "enable", host, "--drained"]))
 }
 
 fn with_osds(command: &[&str], ids: &[u32]) -> anyhow::Result<()> {
     let (ceph, names) = (Ceph::admin()?, Vec::from_iter(ids.iter().map(|id| format!("osd.{id}"))));
     let line = Vec::from_iter(command.iter().copied().chain(names.iter().map(String::as_str)));
-    wait(PATIENCE, || ceph.run(&line)).map(drop)
+    wait(TIMEOUT, || ceph.run(&line)).map(drop)
 }
 
 pub fn spare_osds(ids: &[u32]) -> anyhow::Result<()> {

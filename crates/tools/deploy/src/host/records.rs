@@ -1,6 +1,6 @@
 //! The host's records of its OSDs: a file each, which only root can write.
 
-use super::system::{entries, put, word};
+use super::system::{entries, put, read_trimmed};
 use anyhow::Context;
 use deploy_core::disks::Record;
 
@@ -18,7 +18,7 @@ fn path(record: &Record) -> String {
 /// A record that cannot be read is an error: its disks would look free.
 pub fn all() -> anyhow::Result<Vec<Record>> {
     let files = entries(FOLDER).into_iter().filter(|f| f.extension().is_some_and(|e| e == "json"));
-    files.map(|f| serde_json::from_str(&word(&f)?).with_context(|| f.display().to_string())).collect()
+    files.map(|f| serde_json::from_str(&read_trimmed(&f)?).with_context(|| f.display().to_string())).collect()
 }
 
 pub fn save(record: &Record) -> anyhow::Result<()> {

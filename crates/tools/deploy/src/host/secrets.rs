@@ -2,7 +2,7 @@
 
 use super::luks::{Lockbox, Passphrase};
 use super::records;
-use super::system::{put, word};
+use super::system::{put, read_trimmed};
 use anyhow::Context;
 use cephx::{CryptoKey, KeyType};
 use deploy_core::disks::Record;
@@ -19,7 +19,7 @@ pub struct Secrets {
 
 /// The one key that lies on the host's own disk until the OSD is ready.
 fn kept(record: &Record) -> &'static str {
-    if record.asked.is_encrypted { "cephx_lockbox_secret" } else { "cephx_secret" }
+    if record.requested.is_encrypted { "cephx_lockbox_secret" } else { "cephx_secret" }
 }
 
 /// Makes that key.
@@ -32,9 +32,9 @@ impl Secrets {
     /// An encrypted OSD's key follows from its passphrase, which a later run gets from the monitors. So
     /// neither ever lies on a plain disk.
     pub fn of(record: &Record, is_resumed: bool) -> anyhow::Result<Secrets> {
-        let file: Value = serde_json::from_str(&word(records::key_path(record))?)?;
+        let file: Value = serde_json::from_str(&read_trimmed(records::key_path(record))?)?;
         let secret = file[kept(record)].as_str().context("the OSD's key is damaged")?.to_owned();
-        if !record.asked.is_encrypted {
+        if !record.requested.is_encrypted {
             return Ok(Secrets { cephx: secret, luks: None });
         }
         let lockbox = Lockbox { uuid: record.uuid.clone(), secret };

@@ -1,6 +1,6 @@
 //! A host's packages, its `ceph.conf`, its keys and its name.
 
-use super::system::{self, PATIENCE, ask, entries, exists, put, run, say, wait, word};
+use super::system::{self, TIMEOUT, entries, exists, put, read_output, read_trimmed, run, say, wait};
 use super::{devices, units};
 use crate::client_lib;
 use crate::link::SENT_LIBRARY;
@@ -24,11 +24,11 @@ const STOCK_DAEMONS: [&str; 7] =
 
 /// dpkg's word for a package: `installed`, `half-configured`, `config-files`; empty if it knows none.
 fn status(package: &str) -> String {
-    let said = ask(&["dpkg-query", "-W", "-f=${db:Status-Status}", package]).unwrap_or_default();
-    match said.as_str() {
+    let output = read_output(&["dpkg-query", "-W", "-f=${db:Status-Status}", package]).unwrap_or_default();
+    match output.as_str() {
         "not-installed" => String::new(),
         "triggers-pending" | "triggers-awaited" => "installed".into(),
-        _ => said,
+        _ => output,
     }
 }
 
@@ -48,7 +48,7 @@ pub fn is_installed_program() -> bool {
 
 /// Runs dpkg. It waits while another program installs, as on a host that has just booted.
 fn dpkg(words: &[&str]) -> anyhow::Result<()> {
-    wait(10 * PATIENCE, || match run(&[&["dpkg"], words].concat()) {
+    wait(10 * TIMEOUT, || match run(&[&["dpkg"], words].concat()) {
         Err(e) if e.to_string().contains("locked by another process") => Err(e),
         end => Ok(end.map(drop)),
     })?
@@ -82,18 +82,18 @@ fn apt(words: &[&str]) -> anyhow::Result<String> {
 
 /// Unpacks one of Debian's packages into a new folder, whole or not at all. Nothing is installed.
 pub fn apt_unpack(package: &str, to: &str) -> anyhow::Result<()> {
-    let draft = format!("{to}.unpacking");
-    if exists(&draft) {
-        fs::remove_dir_all(&draft)?;
+    let temporary = format!("{to}.unpacking");
+    if exists(&temporary) {
+        fs::remove_dir_all(&temporary)?;
     }
-    fs::create_dir_all(&draft)?;
-    let download = || run(&["env", "-C", &draft, "apt-get", "-qq", "download", package]);
+    fs::create_dir_all(&temporary)?;
+    let download = || run(&["env", "-C", &temporary, "apt-get", "-qq", "download", package]);
     download().or_else(|_| apt(&["update"]).and_then(|_| download()))?;
-    let deb = entries(&draft).pop().context("apt-get has fetched no package")?;
-    run(&["dpkg-deb", "--extract", &deb.to_string_lossy(), &draft])?;
+    let deb = entries(&temporary).pop().context("apt-get has fetched no package")?;
+    run(&["dpkg-deb", "--extract", &deb.to_string_lossy(), &temporary])?;
     fs::remove_file(deb)?;
     system::sync()?;
-    Ok(fs::rename(draft, to)?)
+    Ok(fs::rename(temporary, to)?)
 }
 
 /// Installs those of Debian's packages that are missing.
@@ -133,7 +133,8 @@ pub fn purge_data() -> anyhow::Result<()> {
         ensure!(is_gone, "refusing to purge data while the package {package} is still installed");
     }
     // cephadm's daemons run without any package.
-    let running = ask(&["systemctl", "list-units", "--plain", "--no-legend", "--state=running", "ceph*"])?;
+    let running =
+        read_output(&["systemctl", "list-units", "--plain", "--no-legend", "--state=running", "ceph*"])?;
     ensure!(running.trim().is_empty(), "refusing to purge data while daemons run:\n{running}");
     for folder in entries("/var/lib/ceph/osd") {
         devices::unmount(&folder.to_string_lossy())?;
@@ -146,11 +147,11 @@ pub fn conf_text() -> anyhow::Result<Option<String>> {
 }
 
 pub fn conf() -> anyhow::Result<Conf> {
-    Ok(Conf::parse(&word(CONF)?)?)
+    Ok(Conf::parse(&read_trimmed(CONF)?)?)
 }
 
 pub fn pushed() -> Vec<String> {
-    word(PUSHED).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+    read_trimmed(PUSHED).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
 /// Both texts count as ours while the file changes. So a power cut leaves nothing that looks foreign.
@@ -172,7 +173,7 @@ pub fn push_key(name: &str, text: &str, user: &str) -> anyhow::Result<()> {
 
 /// A domain behind the name stays.
 pub fn set_hostname(name: &str) -> anyhow::Result<()> {
-    let old = word("/etc/hostname").unwrap_or_default();
+    let old = read_trimmed("/etc/hostname").unwrap_or_default();
     let new = format!("{name}{}", old.find('.').map_or("", |dot| &old[dot..]));
     put("/etc/hostname", &format!("{new}\n"), 0o644, "root")?;
     Ok(rustix::system::sethostname(new.as_bytes())?)

@@ -34,8 +34,8 @@ fn smartctl(drive: &Drive) -> anyhow::Result<Value> {
         Stdio::null(),
     )?;
     serde_json::from_str(&String::from_utf8_lossy(&output.stdout)).ok().with_context(|| {
-        let said = String::from_utf8_lossy(&output.stderr);
-        format!("smartctl gives no report ({}) {}", output.status, said.trim())
+        let message = String::from_utf8_lossy(&output.stderr);
+        format!("smartctl gives no report ({}) {}", output.status, message.trim())
     })
 }
 

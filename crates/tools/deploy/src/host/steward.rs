@@ -3,7 +3,7 @@
 //! As with the web page, systemd starts, restarts and stops it with the monitor.
 
 use super::cluster::Ceph;
-use super::system::{self, PATIENCE, ask, exists, give, in_memory, put, run, wait};
+use super::system::{self, TIMEOUT, exists, give, in_memory, put, read_output, run, wait};
 use super::units;
 use crate::package::THIS_PROGRAM;
 use crate::wire::Files;
@@ -31,11 +31,11 @@ pub fn private_folder(path: &str, user: &str) -> anyhow::Result<()> {
 /// Runs a unit, with the keyring of its user in its folder.
 fn run_beside(unit: &str, home: &str, keyring: &str) -> anyhow::Result<()> {
     private_folder(home, SYSTEM_USER)?;
-    if !system::word(format!("{home}/keyring")).is_ok_and(|old| old == keyring.trim()) {
+    if !system::read_trimmed(format!("{home}/keyring")).is_ok_and(|old| old == keyring.trim()) {
         run(&["systemctl", "stop", unit])?;
         put(&format!("{home}/keyring"), keyring, 0o600, SYSTEM_USER)?;
     }
-    if ask(&["systemctl", "is-enabled", unit]).is_err() {
+    if read_output(&["systemctl", "is-enabled", unit]).is_err() {
         run(&["systemctl", "enable", unit])?;
     }
     run(&["systemctl", "start", unit]).map(drop)
@@ -48,7 +48,7 @@ pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
         return run_beside(&unit, MIRROR_HOME, &keyring);
     }
     run(&["systemctl", "disable", "--now", &unit])?;
-    Ceph::admin()?.ask(&["auth", "rm", &user])?;
+    Ceph::admin()?.query(&["auth", "rm", &user])?;
     Ok(fs::remove_dir_all(MIRROR_HOME)?)
 }
 
@@ -56,8 +56,8 @@ pub fn start(monitor: &str) -> anyhow::Result<()> {
     let (unit, ceph) = (format!("loligo-steward@{monitor}.service"), Ceph::admin()?);
     let caps = ["mon", "allow *", "osd", "allow *", "mds", "allow *", "mgr", "allow *"];
     run_beside(&unit, HOME, &ceph.keyring("client.steward", &caps)?)?;
-    let leads = || ceph.ask(&["config-key", "exists", keys::LEASE]).context("no steward leads yet");
-    wait(PATIENCE, leads).map(drop).with_context(|| format!("see journalctl -u {unit}"))
+    let leads = || ceph.query(&["config-key", "exists", keys::LEASE]).context("no steward leads yet");
+    wait(TIMEOUT, leads).map(drop).with_context(|| format!("see journalctl -u {unit}"))
 }
 
 fn entries(described: &Described, files: &Files) -> anyhow::Result<(Settings, NamedTempFile)> {
@@ -81,7 +81,7 @@ pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {
     ];
     let ceph = Ceph::admin()?;
     // The shared address may have moved a moment ago.
-    wait(PATIENCE, || ceph.run_tool("steward", &["join-cloud", &flags[0], &flags[1]])).map(drop)
+    wait(TIMEOUT, || ceph.run_tool("steward", &["join-cloud", &flags[0], &flags[1]])).map(drop)
 }
 
 pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
@@ -95,20 +95,20 @@ pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Re
 /// Makes the member's folder, whole or not at all.
 pub fn restore_cloud(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
     let ((_, file), home) = (entries(store, files)?, units::home(&Daemon::Cloud));
-    let (draft, path) = (format!("{home}.restoring"), file.path().to_string_lossy());
-    if exists(&draft) {
-        fs::remove_dir_all(&draft)?;
+    let (temporary, path) = (format!("{home}.restoring"), file.path().to_string_lossy());
+    if exists(&temporary) {
+        fs::remove_dir_all(&temporary)?;
     }
-    private_folder(&draft, "root")?;
-    let records = format!("{draft}/records");
+    private_folder(&temporary, "root")?;
+    let records = format!("{temporary}/records");
     let fetch = [THIS_PROGRAM, "steward", "restore", "--records", &records, &path];
     run(&Vec::from_iter(fetch.into_iter().chain(from.splitn(2, ':'))))?;
-    run(&[THIS_PROGRAM, "cloud", "restore", &records, "--new-password", "--dir", &draft])?;
+    run(&[THIS_PROGRAM, "cloud", "restore", &records, "--new-password", "--dir", &temporary])?;
     fs::remove_file(records)?;
-    for name in ["openrc", "clouds.yaml"].map(|name| format!("{draft}/{name}")) {
-        put(&name, &(system::word(&name)?.replace(&draft, &home) + "\n"), 0o600, "root")?;
+    for name in ["openrc", "clouds.yaml"].map(|name| format!("{temporary}/{name}")) {
+        put(&name, &(system::read_trimmed(&name)?.replace(&temporary, &home) + "\n"), 0o600, "root")?;
     }
-    run(&["chown", "-R", "loligo:loligo", &draft])?;
+    run(&["chown", "-R", "loligo:loligo", &temporary])?;
     system::sync()?;
-    fs::rename(&draft, &home).with_context(|| format!("{home} is in the way: move it aside"))
+    fs::rename(&temporary, &home).with_context(|| format!("{home} is in the way: move it aside"))
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tempfile::NamedTempFile;
 
 /// A wait ends with an error when nothing has changed for so long.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 static HAS_DEPLOYER: AtomicBool = AtomicBool::new(false);
 
@@ -24,7 +24,7 @@ pub fn speak_to_deployer() {
 /// A line for the operator. A step goes on to its end when nobody listens any more.
 pub fn say(level: Level, text: &str) {
     let _ = match HAS_DEPLOYER.load(Relaxed) {
-        true => wire::send(&mut io::stdout(), &Reply::Said(level, text.into())),
+        true => wire::send(&mut io::stdout(), &Reply::Log(level, text.into())),
         false => writeln!(io::stderr(), "{text}"),
     };
 }
@@ -62,13 +62,13 @@ pub fn output(line: &[&str], input: Stdio) -> anyhow::Result<Output> {
 
 fn checked(line: &[&str], input: Stdio) -> anyhow::Result<String> {
     let out = output(line, input)?;
-    let said = String::from_utf8_lossy(&out.stderr);
-    ensure!(out.status.success(), "Failed to execute command: {}\n{}", line.join(" "), said.trim());
+    let message = String::from_utf8_lossy(&out.stderr);
+    ensure!(out.status.success(), "Failed to execute command: {}\n{}", line.join(" "), message.trim());
     Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }
 
 /// The output of a program that changes nothing.
-pub fn ask(line: &[&str]) -> anyhow::Result<String> {
+pub fn read_output(line: &[&str]) -> anyhow::Result<String> {
     checked(line, Stdio::null())
 }
 
@@ -93,7 +93,7 @@ pub fn in_memory(text: &str) -> anyhow::Result<NamedTempFile> {
 }
 
 /// Tries until `attempt` succeeds. Its error says what is missing; each change of that counts as progress.
-pub fn wait<T>(patience: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let (mut since, mut seen) = (Instant::now(), std::collections::BTreeSet::new());
     let start = since;
     loop {
@@ -105,8 +105,8 @@ pub fn wait<T>(patience: Duration, mut attempt: impl FnMut() -> anyhow::Result<T
             say(Level::Progress, missing.lines().last().unwrap_or_default());
             since = Instant::now();
         }
-        if since.elapsed() > patience {
-            bail!("{missing} (no progress for {} s)", patience.as_secs());
+        if since.elapsed() > timeout {
+            bail!("{missing} (no progress for {} s)", timeout.as_secs());
         }
         std::thread::sleep((start.elapsed() / 8).clamp(Duration::from_millis(30), Duration::from_secs(2)));
     }
@@ -143,7 +143,7 @@ pub fn put(path: &str, text: &str, mode: u32, user: &str) -> anyhow::Result<()> 
 }
 
 /// The text of a file, without white space at its ends.
-pub fn word(path: impl AsRef<Path>) -> anyhow::Result<String> {
+pub fn read_trimmed(path: impl AsRef<Path>) -> anyhow::Result<String> {
     // The file may lie on a stranger's disk.
     const BYTES_MAX: u64 = 16 << 20;
     let name = path.as_ref().display();

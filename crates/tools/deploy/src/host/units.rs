@@ -1,7 +1,7 @@
 //! Daemons under systemd: their units, folders and states.
 
 use super::members;
-use super::system::{self, PATIENCE, ask, entries, exists, name_of, run, say, wait};
+use super::system::{self, TIMEOUT, entries, exists, name_of, read_output, run, say, wait};
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::wire::Level;
 use anyhow::{Context, ensure};
@@ -62,8 +62,8 @@ pub fn set_up() -> Vec<Daemon> {
 }
 
 pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
-    let said = ask(&["systemctl", "show", "--property=ActiveState,MainPID", &unit(daemon)])?;
-    let value = |key| said.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
+    let output = read_output(&["systemctl", "show", "--property=ActiveState,MainPID", &unit(daemon)])?;
+    let value = |key| output.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
     let is_current = system::is_same_file(&format!("/proc/{}/exe", value("MainPID=")), INSTALLED);
     Ok(match value("ActiveState=") {
         "active" if is_current || is_stock_mds(daemon) => State::Running,
@@ -76,9 +76,14 @@ pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
 /// The answer of a daemon's admin socket.
 pub fn status(daemon: &Daemon) -> anyhow::Result<Value> {
     let command = if matches!(daemon, Daemon::Mon(_)) { "mon_status" } else { "status" };
-    let said =
-        ask(&[THIS_PROGRAM, "ceph", "--admin-daemon", &format!("/run/ceph/ceph-{daemon}.asok"), command]);
-    Ok(serde_json::from_str(&said.ok().with_context(|| format!("{daemon} does not answer"))?)?)
+    let output = read_output(&[
+        THIS_PROGRAM,
+        "ceph",
+        "--admin-daemon",
+        &format!("/run/ceph/ceph-{daemon}.asok"),
+        command,
+    ]);
+    Ok(serde_json::from_str(&output.ok().with_context(|| format!("{daemon} does not answer"))?)?)
 }
 
 /// Succeeds when a daemon does its work.
@@ -98,17 +103,17 @@ pub fn check_serving(daemon: &Daemon) -> anyhow::Result<()> {
 
 /// An error with the daemon's last words.
 fn explained(daemon: &Daemon, error: anyhow::Error) -> anyhow::Error {
-    let words = ask(&["journalctl", "-q", "-n8", "-ocat", "-u", &unit(daemon)]).unwrap_or_default();
+    let journal = read_output(&["journalctl", "-q", "-n8", "-ocat", "-u", &unit(daemon)]).unwrap_or_default();
     let next = format!(
         "ssh {} journalctl -u {}; a firewall must open 3300, 6789 and 6800-7300",
         Failure::HOST,
         unit(daemon)
     );
-    Failure::new(format!("{error:#}\n{words}"), next).into()
+    Failure::new(format!("{error:#}\n{journal}"), next).into()
 }
 
 pub fn await_serving(daemon: &Daemon) -> anyhow::Result<()> {
-    wait(PATIENCE, || check_serving(daemon)).map_err(|e| explained(daemon, e))?;
+    wait(TIMEOUT, || check_serving(daemon)).map_err(|e| explained(daemon, e))?;
     let end = if matches!(daemon, Daemon::Mon(_)) { "monitor has reached quorum!" } else { "is up" };
     say(Level::Info, &format!("{daemon} {end}"));
     Ok(())
@@ -116,12 +121,12 @@ pub fn await_serving(daemon: &Daemon) -> anyhow::Result<()> {
 
 fn launch(daemon: &Daemon) -> anyhow::Result<()> {
     // This clears the count of starts. It fails for a unit that was never loaded, which has none.
-    let _ = ask(&["systemctl", "reset-failed", &unit(daemon)]);
+    let _ = read_output(&["systemctl", "reset-failed", &unit(daemon)]);
     run(&["systemctl", "restart", &unit(daemon)]).map(drop).map_err(|e| explained(daemon, e))
 }
 
 pub fn start(daemon: &Daemon) -> anyhow::Result<()> {
-    if ask(&["systemctl", "is-enabled", &unit(daemon)]).is_err() {
+    if read_output(&["systemctl", "is-enabled", &unit(daemon)]).is_err() {
         run(&["systemctl", "enable", &unit(daemon)])?;
         system::sync()?;
     }

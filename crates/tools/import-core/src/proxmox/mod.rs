@@ -39,7 +39,7 @@ const DESCRIPTION_MAX: usize = 255;
 
 /// What the cloud has for a guest.
 #[derive(Default)]
-pub struct Places {
+pub struct CloudResources {
     /// The id of the project that owns it.
     pub project: String,
     /// The id of the user that owns it.
@@ -184,11 +184,11 @@ impl Guest {
     }
 
     /// Adds its ports, and returns the notes about them.
-    fn plan_ports(&self, places: &Places, plan: &mut Plan) -> Vec<String> {
+    fn plan_ports(&self, resources: &CloudResources, plan: &mut Plan) -> Vec<String> {
         let mut notes = Vec::new();
-        for (card, (network, fixed_ips)) in self.cards.iter().zip(&places.cards) {
+        for (card, (network, fixed_ips)) in self.cards.iter().zip(&resources.cards) {
             // With port security and without a group, a port lets nothing pass.
-            let is_closed = card.has_firewall && !places.is_unfiltered;
+            let is_closed = card.has_firewall && !resources.is_unfiltered;
             if is_closed {
                 notes.push(format!(
                     "The firewall rules of {} do not come, so its port comes closed. Give it an address and a \
@@ -201,9 +201,9 @@ impl Guest {
 
             let mut port = json!({
                 "id": derived_id(&self.id, &card.key), "name": format!("{}-{}", self.name, card.key),
-                "project_id": places.project, "network_id": network, "mac_address": card.mac,
+                "project_id": resources.project, "network_id": network, "mac_address": card.mac,
                 "fixed_ips": fixed_ips, "port_security_enabled": is_closed,
-                "device_id": self.id, "device_owner": "compute:nova", "created_at": places.now,
+                "device_id": self.id, "device_owner": "compute:nova", "created_at": resources.now,
             });
             if card.is_unplugged {
                 port["admin_state_up"] = false.into();
@@ -214,9 +214,9 @@ impl Guest {
     }
 
     /// Adds its volumes, and returns the bus of each by its id.
-    fn plan_volumes(&self, places: &Places, plan: &mut Plan) -> Map<String, Value> {
+    fn plan_volumes(&self, resources: &CloudResources, plan: &mut Plan) -> Map<String, Value> {
         let mut buses = Map::new();
-        for (n, (disk, (backend, bytes))) in self.disks.iter().zip(&places.disks).enumerate() {
+        for (n, (disk, (backend, bytes))) in self.disks.iter().zip(&resources.disks).enumerate() {
             let id = self.volume_id(disk);
             buses.insert(id.clone(), self.machine.bus(disk).into());
 
@@ -225,7 +225,7 @@ impl Guest {
             let properties = if n == 0 { self.machine.properties.clone() } else { Map::new() };
             let mut volume = json!({
                 "id": id, "name": disk.image, "status": "in-use", "size": bytes.div_ceil(1 << 30).max(1),
-                "created_at": places.now, "os-vol-tenant-attr:tenant_id": places.project, "user_id": places.user,
+                "created_at": resources.now, "os-vol-tenant-attr:tenant_id": resources.project, "user_id": resources.user,
                 "volume_type": "__DEFAULT__", "bootable": n == 0, "volume_image_metadata": properties,
                 "attachments": [attachment], "rbd": {"backend": backend, "image": disk.image},
             });
@@ -238,10 +238,10 @@ impl Guest {
     }
 
     /// Its ports, volumes, flavor and server.
-    pub fn plan(&self, places: &Places) -> Plan {
+    pub fn plan(&self, resources: &CloudResources) -> Plan {
         let mut plan = Plan::default();
-        let port_notes = self.plan_ports(places, &mut plan);
-        let buses = self.plan_volumes(places, &mut plan);
+        let port_notes = self.plan_ports(resources, &mut plan);
+        let buses = self.plan_volumes(resources, &mut plan);
 
         let Machine { vcpus, ram_mib, .. } = self.machine;
         let flavor_name = format!("proxmox-{vcpus}-{ram_mib}");
@@ -256,8 +256,8 @@ impl Guest {
         let description: String = self.description.chars().take(DESCRIPTION_MAX).collect();
         let server = json!({
             "id": self.id, "name": self.name, "OS-EXT-SRV-ATTR:hostname": self.name, "status": "ACTIVE",
-            "created": places.now, "description": (!description.is_empty()).then_some(&description), "tags": self.tags,
-            "tenant_id": places.project, "user_id": places.user, "flavor": flavor, "addresses": {"all": addresses},
+            "created": resources.now, "description": (!description.is_empty()).then_some(&description), "tags": self.tags,
+            "tenant_id": resources.project, "user_id": resources.user, "flavor": flavor, "addresses": {"all": addresses},
             "OS-EXT-SRV-ATTR:root_device_name": "disk0", "drives": buses,
             "os-extended-volumes:volumes_attached": volumes,
         });

@@ -32,15 +32,15 @@ fn guest(lines: &str) -> Result<Guest, String> {
     Guest::parse(&format!("{SMBIOS}\nvirtio0: c:vm-1-disk-0,size=1G\n{lines}"))
 }
 
-fn places(guest: &Guest) -> Places {
+fn resources_for(guest: &Guest) -> CloudResources {
     let disks = vec![("b".to_owned(), 1); guest.disks.len()];
     let cards = vec![("n".to_owned(), json!([])); guest.cards.len()];
-    Places { disks, cards, ..Places::default() }
+    CloudResources { disks, cards, ..CloudResources::default() }
 }
 
 fn plan(lines: &str) -> Plan {
     let guest = guest(lines).unwrap();
-    guest.plan(&places(&guest))
+    guest.plan(&resources_for(&guest))
 }
 
 fn notes(plan: &Plan) -> String {
@@ -59,7 +59,7 @@ fn a_guest_keeps_its_disks_cards_and_firmware() {
     assert_eq!(guest.cards[0].bridge, "vmbr0.20");
     assert_eq!(guest.cards[0].addresses, [core::net::IpAddr::from([10, 0, 0, 5])]);
 
-    let plan = guest.plan(&places(&guest));
+    let plan = guest.plan(&resources_for(&guest));
     let properties = &plan.of(Kind::Volume)[0]["volume_image_metadata"];
     let keys =
         ["hw_firmware_type", "hw_machine_type", "os_secure_boot", "hw_tpm_version", "hw_disk_bus", "os_type"];
@@ -78,11 +78,11 @@ fn an_unknown_key_and_an_unknown_option_of_each_key_are_named() {
     }
 
     for text in texts {
-        let said = match Guest::parse(&text) {
-            Ok(guest) => notes(&guest.plan(&places(&guest))),
+        let message = match Guest::parse(&text) {
+            Ok(guest) => notes(&guest.plan(&resources_for(&guest))),
             Err(why) => why,
         };
-        assert!(said.contains("novelty"), "{text}\n{said}");
+        assert!(message.contains("novelty"), "{text}\n{message}");
     }
 }
 
@@ -107,8 +107,8 @@ fn each_loss_has_a_note() {
         (format!("#{}", "x".repeat(256)), "description is cut"),
         ("[PENDING]\ncores: 9".to_owned(), "pending changes"),
     ] {
-        let said = notes(&plan(&lines));
-        assert!(said.contains(note), "{lines}: {said}");
+        let message = notes(&plan(&lines));
+        assert!(message.contains(note), "{lines}: {message}");
     }
     assert_eq!(notes(&plan("protection: 0\nlocaltime: 0\nnuma: 0\n[special:cloudinit]\nname: x")), "");
 }
@@ -142,7 +142,7 @@ fn what_was_closed_comes_closed() {
 
     let guest = guest(&format!("{card},firewall=1")).unwrap();
     for is_unfiltered in [false, true] {
-        let plan = guest.plan(&Places { is_unfiltered, ..places(&guest) });
+        let plan = guest.plan(&CloudResources { is_unfiltered, ..resources_for(&guest) });
         assert_eq!(plan.of(Kind::Port)[0]["port_security_enabled"], !is_unfiltered);
         assert!(notes(&plan).contains("firewall"));
     }

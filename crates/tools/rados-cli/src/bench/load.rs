@@ -146,14 +146,14 @@ impl Run {
     }
 
     /// Object and offset of an operation.
-    fn place(&self, n: u64) -> (String, u64) {
+    fn locate(&self, n: u64) -> (String, u64) {
         let name = object_name(self.plan.pid, n / self.plan.per_object);
         (name, (n % self.plan.per_object) * self.plan.op_size as u64)
     }
 
     async fn write(&self, n: u64, bytes: &mut Bytes) -> Result<bool, Errno> {
         let plan = &self.plan;
-        let (name, offset) = self.place(n);
+        let (name, offset) = self.locate(n);
         // (Nobody else has the last request's bytes any more, so they are usually written in place.)
         let mut next =
             std::mem::take(bytes).try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
@@ -179,7 +179,7 @@ impl Run {
 
     /// Answers whether the bytes are those that were written.
     async fn read(&self, n: u64, filler: &Bytes) -> Result<bool, Errno> {
-        let (name, offset) = self.place(n);
+        let (name, offset) = self.locate(n);
         let read = self.pool.read(name.clone(), offset, self.plan.op_size as u64).await;
         let read = read.inspect_err(|e| aside(&format!("read got {}", e.negated())))?;
         let head = head(n, self.plan.op_size);

@@ -256,7 +256,7 @@ pub async fn unmap(call: &Call) -> Done {
     let list = call.args.text("options").unwrap_or_default();
     let options = Options::for_unmap(list).map_err(unparsed("unmap"))?;
     let bus = Bus::at(SYSFS);
-    let mapping = match call.args.place(0).filter(|word| word.starts_with("/dev/")) {
+    let mapping = match call.args.positional(0).filter(|word| word.starts_with("/dev/")) {
         Some(path) => mapping_at(&bus, path),
         None => {
             let names = Names::default().read_over(&call.args, spec::IMAGE, &mut 0, Strict::No)?;

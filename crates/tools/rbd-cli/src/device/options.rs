@@ -146,16 +146,16 @@ mod tests {
 
     #[test]
     fn wrong_options_are_named() {
-        let said = |list| Options::for_map(list).unwrap_err().text;
-        assert_eq!(said("secret=x"), "rbd: unknown map option 'secret'");
-        assert_eq!(said("noexclusive"), "rbd: unknown map option 'noexclusive'");
-        assert_eq!(said("queue_depth"), "rbd: queue_depth option requires a value");
-        assert_eq!(said("queue_depth=-1"), "rbd: invalid queue_depth value '-1'");
-        assert_eq!(said("ms_mode=v2"), "rbd: invalid ms_mode value 'v2'");
-        assert_eq!(said("fsid=1"), "rbd: invalid fsid value '1'");
-        assert_eq!(said("ro=0"), "rbd: invalid ro value '0'");
+        let message = |list| Options::for_map(list).unwrap_err().text;
+        assert_eq!(message("secret=x"), "rbd: unknown map option 'secret'");
+        assert_eq!(message("noexclusive"), "rbd: unknown map option 'noexclusive'");
+        assert_eq!(message("queue_depth"), "rbd: queue_depth option requires a value");
+        assert_eq!(message("queue_depth=-1"), "rbd: invalid queue_depth value '-1'");
+        assert_eq!(message("ms_mode=v2"), "rbd: invalid ms_mode value 'v2'");
+        assert_eq!(message("fsid=1"), "rbd: invalid fsid value '1'");
+        assert_eq!(message("ro=0"), "rbd: invalid ro value '0'");
         // The kernel would take the rest for pool and image.
-        assert_eq!(said("crush_location=host:a p i"), "rbd: invalid crush_location value 'host:a p i'");
+        assert_eq!(message("crush_location=host:a p i"), "rbd: invalid crush_location value 'host:a p i'");
         assert_eq!(Options::for_unmap("ro").unwrap_err().text, "rbd: unknown unmap option 'ro'");
     }
 }

@@ -72,9 +72,9 @@ async fn promote(image: &LocalImage, force: bool, peer: &OnceCell<Option<Pool<Lo
 }
 
 async fn enable(call: &Call) -> Done {
-    let mut place = 0;
-    Names::read(&call.args, IMAGE, &mut place, Snap::None, Strict::No)?;
-    let word = call.args.place(place).unwrap_or(ImageMode::Journal.word());
+    let mut arg_index = 0;
+    Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
+    let word = call.args.positional(arg_index).unwrap_or(ImageMode::Journal.word());
     let mode = ImageMode::named(word).ok_or_else(|| Fail::wrong(format!("invalid mode name: {word}")))?;
     change(call, "Mirroring enabled", async |image| image.mirror_enable(mode).await).await
 }

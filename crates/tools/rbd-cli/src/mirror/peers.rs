@@ -26,8 +26,8 @@ fn direction(word: Option<&str>) -> Result<Direction, Fail> {
 }
 
 pub async fn run(call: &Call, words: &str) -> Done {
-    let (args, mut place) = (&call.args, 0);
-    let pool = call.pool(&Names::read_pool(args, &mut place)?).await?;
+    let (args, mut arg_index) = (&call.args, 0);
+    let pool = call.pool(&Names::read_pool(args, &mut arg_index)?).await?;
     if !pool.nspace.is_empty() && (words.contains("peer") || args.is("site-name")) {
         return Err(Fail::wrong("peers and the site's name belong to the whole pool, not to a namespace"));
     }
@@ -39,23 +39,26 @@ pub async fn run(call: &Call, words: &str) -> Done {
         "pool info" => info(call, &pool).await,
         "pool disable" => pool::set_mode(&pool, PoolMode::Disabled).await.map_err(failed),
         "pool enable" => {
-            let mode = args.place(place).and_then(PoolMode::named).filter(|mode| *mode != PoolMode::Disabled);
+            let mode = args
+                .positional(arg_index)
+                .and_then(PoolMode::named)
+                .filter(|mode| *mode != PoolMode::Disabled);
             let mode = mode.ok_or_else(|| Fail::wrong("must specify 'image' or 'pool' mode."))?;
             pool::set_mode(&pool, mode).await.map_err(failed)
         }
         "pool peer bootstrap create" => say(&site::Token::create(&pool).await.map_err(failed)?.text()),
         "pool peer bootstrap import" => {
             let token =
-                read_secret(args.text("token-path").map_or_else(|| args.need(place, "token path"), Ok)?)?;
+                read_secret(args.text("token-path").map_or_else(|| args.need(arg_index, "token path"), Ok)?)?;
             mirror::import(&pool, &token, direction(args.text("direction"))?).await.map_err(failed)
         }
-        "pool peer add" => add(call, &pool, args.place(place).unwrap_or_default()).await,
-        "pool peer remove" => site::remove_peer(&pool, args.need(place, "peer uuid")?)
+        "pool peer add" => add(call, &pool, args.positional(arg_index).unwrap_or_default()).await,
+        "pool peer remove" => site::remove_peer(&pool, args.need(arg_index, "peer uuid")?)
             .await
             .tried("rbd: error removing mirror peer"),
         _ => {
-            let [uuid, key, value] =
-                [(0, "peer uuid"), (1, "key"), (2, "value")].map(|(at, what)| args.need(place + at, what));
+            let [uuid, key, value] = [(0, "peer uuid"), (1, "key"), (2, "value")]
+                .map(|(at, what)| args.need(arg_index + at, what));
             set(&pool, uuid?, key?, value?).await
         }
     }

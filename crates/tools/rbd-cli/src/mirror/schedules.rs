@@ -99,10 +99,10 @@ pub async fn run(call: &Call, verb: &str) -> Done {
     if verb == "add" {
         args.need(0, "interval")?;
     }
-    for (name, value) in ["interval", "start_time"].into_iter().zip(args.places_from(0)) {
+    for (name, value) in ["interval", "start_time"].into_iter().zip(args.positionals_from(0)) {
         command[name] = value.as_str().into();
     }
-    let answer = call.ask_manager(command).await?;
+    let answer = call.mgr_command(command).await?;
     match verb {
         "list" => list(call, &level, &answer),
         "status" => status(call, &answer),

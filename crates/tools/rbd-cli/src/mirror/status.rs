@@ -32,10 +32,10 @@ fn text(value: &Value) -> String {
 
 impl Daemon {
     async fn all(call: &Call, pool: &Pool<Local>) -> Result<Vec<Daemon>, Fail> {
-        let map = call.ask_manager(json!({"prefix": "service dump", "format": "json"})).await?;
-        let statuses = call.ask_manager(json!({"prefix": "service status", "format": "json"})).await?;
-        let read = |(service, said): (&String, &Value)| {
-            let pools: Value = serde_json::from_str(said["status"]["json"].as_str()?).ok()?;
+        let map = call.mgr_command(json!({"prefix": "service dump", "format": "json"})).await?;
+        let statuses = call.mgr_command(json!({"prefix": "service status", "format": "json"})).await?;
+        let read = |(service, status): (&String, &Value)| {
+            let pools: Value = serde_json::from_str(status["status"]["json"].as_str()?).ok()?;
             let metadata = map["services"]["rbd-mirror"]["daemons"][service]["metadata"].clone();
             Some(Daemon {
                 service: service.clone(),
@@ -134,13 +134,13 @@ async fn describe(
     for peer in peers.iter().filter(|peer| peer.is_target() && !peer.mirror_uuid.is_empty()) {
         let unknown = SiteStatus { description: "status not found".into(), ..SiteStatus::default() };
         let site = status.remote().find(|site| site.mirror_uuid == peer.mirror_uuid).unwrap_or(&unknown);
-        let (name, state, said, at) =
+        let (name, state, description, at) =
             (peer.site.as_str(), state(site), site.description.as_str(), time(site.last_update));
         texts.push(format!(
-            "    name: {name}\n    state: {state}\n    description: {said}\n    last_update: {at}\n"
+            "    name: {name}\n    state: {state}\n    description: {description}\n    last_update: {at}\n"
         ));
         let node = Fields::new().with("site_name", name).with("mirror_uuids", peer.mirror_uuid.as_str());
-        nodes.push(node.with("state", state).with("description", said).with("last_update", at));
+        nodes.push(node.with("state", state).with("description", description).with("last_update", at));
     }
     if !nodes.is_empty() {
         plain += &format!("  peer_sites:\n{}", texts.join("\n"));

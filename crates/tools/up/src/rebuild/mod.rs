@@ -82,7 +82,7 @@ struct RebuildArgs {
 }
 
 /// Where the monitors are to be, and what is known of them.
-struct Place {
+struct RebuildTarget {
     targets: Vec<Target>,
     founder: String,
     monmap: MonMap,
@@ -96,43 +96,44 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     let args = RebuildArgs::parse_from(std::iter::once("loligo mon rebuild".to_owned()).chain(args));
     let progress = say::Progress::start();
     let layout = args.dir.as_deref().map(Layout::open).transpose()?;
-    let place = match &layout {
-        Some(l) => place_in(l, &args)?,
-        None => place_of_one(&args)?,
+    let rebuild_target = match &layout {
+        Some(l) => target_of_cluster(l, &args)?,
+        None => target_of_one(&args)?,
     };
     if let Some(l) = &layout {
-        let daemons = place.targets.iter().map(|t| format!("mon.{}", t.name));
+        let daemons = rebuild_target.targets.iter().map(|t| format!("mon.{}", t.name));
         for daemon in daemons.chain(l.ids("osd").into_iter().map(|id| format!("osd.{id}"))) {
             if let Some(pid) = process::alive(l, &daemon) {
-                bail!("{daemon} runs (pid {pid}): loligo down --dir {} first", crate::shell::word(&l.dir));
+                bail!("{daemon} runs (pid {pid}): loligo down --dir {} first", crate::shell::quote(&l.dir));
             }
             // One that was killed a moment ago may not have let go of its files yet.
             process::wait_for_end(l, &daemon, KILLED);
         }
     }
-    mon::rebuild::check(&place.targets, args.set_aside)?;
-    mon::rebuild::nobody_listens(&place.monmap)?;
+    mon::rebuild::check(&rebuild_target.targets, args.set_aside)?;
+    mon::rebuild::nobody_listens(&rebuild_target.monmap)?;
 
     let osds = open_osds(&args, layout.as_ref(), &progress)?;
     let sources: Vec<Source<'_>> = osds.iter().map(OfflineOsd::source).collect();
     let history = History::gather(&sources)?;
     progress.step(&format!("OSDMaps up to epoch {} read", history.newest.epoch));
-    check_fsid(&place, &history.newest, &osds)?;
+    check_fsid(&rebuild_target, &history.newest, &osds)?;
     let given = given_osds(&history.newest, &osds);
     let absent = absent(&history.newest, &given, &args.without)?;
     let mut keys = Keys::of_osds(osds.iter().filter(|o| given.contains(&o.id())))?;
-    keys.add_files(&args.keyring, &keyring_files(layout.as_ref(), &place))?;
+    keys.add_files(&args.keyring, &keyring_files(layout.as_ref(), &rebuild_target))?;
     let made = keys.complete()?;
 
     let there: BTreeSet<PgId> = osds.iter().flat_map(OfflineOsd::pgs).collect();
     let level = osds.iter().map(OfflineOsd::level).fold(StorageLevel::V1, Ord::max);
-    let rebuilt = rebuild(&place, &history, &keys, level, &given, absent.is_empty().then(|| there.clone()))?;
+    let rebuilt =
+        rebuild(&rebuild_target, &history, &keys, level, &given, absent.is_empty().then(|| there.clone()))?;
     let on_none = without_copy(&history.newest, &there);
-    progress.step(&format!("stores of {} monitors made in memory", place.targets.len()));
+    progress.step(&format!("stores of {} monitors made in memory", rebuild_target.targets.len()));
     let mut aside = Vec::new();
     if !args.dry_run {
         let mon = keys.mon().context("no key for mon.")?;
-        aside = mon::rebuild::lay_down(&place.targets, &place.founder, mon, &rebuilt.keys)?;
+        aside = mon::rebuild::lay_down(&rebuild_target.targets, &rebuild_target.founder, mon, &rebuilt.keys)?;
         progress.step("written");
     }
     Report {
@@ -143,16 +144,16 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         unreachable_pgs: if absent.is_empty() { 0 } else { on_none },
         keys: &keys,
         made: &made,
-        monitors: place.targets.iter().map(|t| t.name.as_str()).collect(),
+        monitors: rebuild_target.targets.iter().map(|t| t.name.as_str()).collect(),
         aside: &aside,
-        next: &place.next,
+        next: &rebuild_target.next,
         dry_run: args.dry_run,
     }
     .print()
 }
 
 /// All monitors of a cluster of `loligo up`.
-fn place_in(layout: &Layout, args: &RebuildArgs) -> anyhow::Result<Place> {
+fn target_of_cluster(layout: &Layout, args: &RebuildArgs) -> anyhow::Result<RebuildTarget> {
     ensure!(layout.conf().exists(), "{} holds no cluster of loligo up", layout.dir.display());
     let path = args.monmap.clone().unwrap_or_else(|| layout.monmap());
     let monmap = read_monmap(&path)?;
@@ -169,12 +170,12 @@ fn place_in(layout: &Layout, args: &RebuildArgs) -> anyhow::Result<Place> {
     let target = |n: &String| Target { name: n.clone(), data: layout.data("mon", n) };
     let targets = monmap.ranks.iter().map(target).collect();
     let founder = mon::rebuild::founder(&config, &monmap).context("the monitor map is empty")?;
-    let next = format!("loligo up --dir {}", crate::shell::word(&layout.dir));
-    Ok(Place { targets, founder, monmap, config, next })
+    let next = format!("loligo up --dir {}", crate::shell::quote(&layout.dir));
+    Ok(RebuildTarget { targets, founder, monmap, config, next })
 }
 
 /// The one monitor that may found the quorum.
-fn place_of_one(args: &RebuildArgs) -> anyhow::Result<Place> {
+fn target_of_one(args: &RebuildArgs) -> anyhow::Result<RebuildTarget> {
     let id = args.id.clone().context("which monitor? -i ID, or --dir DIR for all of a cluster")?;
     let mon_data = args.mon_data.as_ref().map(|d| ("mon_data".to_owned(), d.to_string_lossy().into_owned()));
     let config = config(&id, args.conf.clone(), mon_data.into_iter().collect())?;
@@ -199,7 +200,7 @@ fn place_of_one(args: &RebuildArgs) -> anyhow::Result<Place> {
             data.join("keyring").display()
         );
     }
-    Ok(Place { targets: vec![Target { name: id.clone(), data }], founder: id, monmap, config, next })
+    Ok(RebuildTarget { targets: vec![Target { name: id.clone(), data }], founder: id, monmap, config, next })
 }
 
 fn config(id: &str, conf: Option<String>, options: Vec<(String, String)>) -> anyhow::Result<Config> {
@@ -251,10 +252,10 @@ fn open_osds(
     Ok(osds)
 }
 
-fn check_fsid(place: &Place, map: &OsdMap, osds: &[OfflineOsd]) -> anyhow::Result<()> {
+fn check_fsid(rebuild_target: &RebuildTarget, map: &OsdMap, osds: &[OfflineOsd]) -> anyhow::Result<()> {
     let dirs: Vec<String> = osds.iter().map(|o| o.dir.display().to_string()).collect();
-    let conf: Option<Fsid> = place.config.str("fsid").parse().ok();
-    for (what, id) in [("the conf", conf), ("the monitor map", Some(place.monmap.fsid))] {
+    let conf: Option<Fsid> = rebuild_target.config.str("fsid").parse().ok();
+    for (what, id) in [("the conf", conf), ("the monitor map", Some(rebuild_target.monmap.fsid))] {
         let other = id.filter(|id| !id.is_zero() && *id != map.fsid);
         ensure!(
             other.is_none(),
@@ -302,8 +303,8 @@ fn keyrings_in(dir: &Path) -> BTreeSet<PathBuf> {
 }
 
 /// Keyrings that are there beside those that were named.
-fn keyring_files(layout: Option<&Layout>, place: &Place) -> Vec<PathBuf> {
-    let mut files: Vec<PathBuf> = place.targets.iter().map(|t| t.data.join("keyring")).collect();
+fn keyring_files(layout: Option<&Layout>, rebuild_target: &RebuildTarget) -> Vec<PathBuf> {
+    let mut files: Vec<PathBuf> = rebuild_target.targets.iter().map(|t| t.data.join("keyring")).collect();
     let Some(l) = layout else { return files };
     files.extend([l.mon_keyring(), l.admin_keyring()]);
     files.extend(keyrings_in(&l.dir));
@@ -324,7 +325,7 @@ fn without_copy(map: &OsdMap, there: &BTreeSet<PgId>) -> usize {
 }
 
 fn rebuild(
-    place: &Place,
+    rebuild_target: &RebuildTarget,
     history: &History,
     keys: &Keys,
     level: StorageLevel,
@@ -334,9 +335,9 @@ fn rebuild(
     let segment =
         |s: &osd_core::history::Segment| MapSegment { first: s.first.clone(), incs: s.incs.clone() };
     let config = RebuildConfig {
-        monmap: place.monmap.clone(),
+        monmap: rebuild_target.monmap.clone(),
         keyring: keys.list(),
-        options: mon::rebuild::core_config(&place.config),
+        options: mon::rebuild::core_config(&rebuild_target.config),
         maps: history.segments.iter().map(segment).collect(),
         level,
         stopped: given.clone(),

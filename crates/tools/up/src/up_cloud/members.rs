@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 /// A member without a majority holds a request; it is asked again after so long.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn name(n: usize) -> String {
     char::from(b'a' + n as u8).to_string()
@@ -28,8 +28,8 @@ pub fn daemon(n: usize) -> String {
 fn operate(layout: &Layout, n: usize, words: &[&OsStr]) -> anyhow::Result<()> {
     let mut command = process::this_program()?;
     let done = command.arg("cloud").args(words).arg("--dir").arg(layout.home(&daemon(n))).output()?;
-    let said = String::from_utf8_lossy(&done.stderr);
-    ensure!(done.status.success(), "{}", said.trim().trim_start_matches("loligo: "));
+    let output = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "{}", output.trim().trim_start_matches("loligo: "));
     Ok(())
 }
 
@@ -76,7 +76,7 @@ fn former_members(layout: &Layout, count: usize) -> anyhow::Result<Vec<usize>> {
         if first.get(n).is_none() || stores.is_some_and(|(listed, own)| listed != own) {
             former.push(n);
         } else if own.get(0).is_none() {
-            let [survivor, first] = [n, 0].map(|n| shell::word(layout.home(&daemon(n))));
+            let [survivor, first] = [n, 0].map(|n| shell::quote(layout.home(&daemon(n))));
             bail!(
                 "{survivor} has gone on without the first member, which `up` needs. Run it by `loligo cloud`, \
                  back it up, and restore that in place of {first}"
@@ -92,7 +92,7 @@ fn refuse_former_members(layout: &Layout, count: usize) -> anyhow::Result<()> {
     for n in &former {
         process::stop(layout, &daemon(*n));
     }
-    let folders: Vec<String> = former.iter().map(|n| shell::word(layout.home(&daemon(*n)))).collect();
+    let folders: Vec<String> = former.iter().map(|n| shell::quote(layout.home(&daemon(*n)))).collect();
     ensure!(
         folders.is_empty(),
         "the cloud no longer lists some members, whose folders are still there. Delete them, and run `up` \
@@ -113,13 +113,14 @@ async fn start(layout: &Layout, progress: &Progress, settings: &Settings, n: usi
 
 /// Only a member with a vote and a majority answers.
 async fn serves(at: SocketAddr) -> bool {
-    let Some(client) = http::Client::new(&format!("http://{at}"), ASK_TIMEOUT) else { return false };
-    let ask =
-        async |client: &http::Client| client.ask("GET", "/identity/v3", &[], bytes::Bytes::new()).await.ok();
-    let mut answer = ask(&client).await;
+    let Some(client) = http::Client::new(&format!("http://{at}"), REQUEST_TIMEOUT) else { return false };
+    let request = async |client: &http::Client| {
+        client.request("GET", "/identity/v3", &[], bytes::Bytes::new()).await.ok()
+    };
+    let mut answer = request(&client).await;
     // Nothing secret is sent, so any CA will do.
     if let Some(ca) = answer.as_ref().and_then(|a| a.header(tls_core::OFFER_HEADER)?.parse().ok()) {
-        answer = ask(&client.pinned(ca)).await;
+        answer = request(&client.pinned(ca)).await;
     }
     answer.is_some_and(|answer| answer.status < 500)
 }

@@ -17,7 +17,7 @@ pub use settings::{CloudArgs, Settings};
 
 use crate::layout::Layout;
 use crate::monitors;
-use crate::process::{self, PATIENCE};
+use crate::process::{self, TIMEOUT};
 use anyhow::{Context, anyhow, ensure};
 use cloud_api::compute::views::ComputeService;
 use cloud_client::Api;
@@ -85,11 +85,11 @@ fn agent_command(layout: &Layout, settings: &Settings, n: usize) -> anyhow::Resu
 
 /// Waits until a daemon serves.
 async fn wait(layout: &Layout, daemon: &str, serves: impl AsyncFn() -> bool) -> anyhow::Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !serves().await {
-        let words = || process::last_words(layout, daemon);
-        ensure!(!process::gone(layout, daemon), "{daemon} died:\n{}", words());
-        ensure!(Instant::now() < deadline, "{daemon} does not answer:\n{}", words());
+        let tail = || process::log_tail(layout, daemon);
+        ensure!(!process::gone(layout, daemon), "{daemon} died:\n{}", tail());
+        ensure!(Instant::now() < deadline, "{daemon} does not answer:\n{}", tail());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     Ok(())
@@ -161,7 +161,7 @@ pub async fn up(
             "{e:#}\nThe first `up --cloud` needs Debian's mirror, for the image `tiny`. The \
              cloud is not ready yet, but some daemons run. When `apt-get update` works, the same `up` finishes \
              it. To stop them: loligo down --dir {}",
-            crate::shell::word(&layout.dir)
+            crate::shell::quote(&layout.dir)
         ),
         false => e,
     })
@@ -244,12 +244,12 @@ async fn furnish(
 }
 
 /// Prints the commands that lead to a first server.
-pub fn say_next(layout: &Layout, settings: &Settings, args: &CloudArgs) -> std::io::Result<()> {
+pub fn print_next_steps(layout: &Layout, settings: &Settings, args: &CloudArgs) -> std::io::Result<()> {
     let openrc = layout.dir.join("openrc");
-    if let Ok(url) = cloud_client::Login::read(&openrc).and_then(|login| login.dashboard()) {
+    if let Ok(url) = cloud_client::Openrc::read(&openrc).and_then(|login| login.dashboard()) {
         say::line(&format!("  # in a browser: {url} as admin, with the password in openrc"))?;
     }
-    say::line(&format!("  . {}", crate::shell::word(openrc)))?;
+    say::line(&format!("  . {}", crate::shell::quote(openrc)))?;
     if settings.hypervisor == Hypervisor::Fake || args.empty {
         return say::line("  openstack catalog list");
     }
@@ -260,7 +260,7 @@ pub fn say_next(layout: &Layout, settings: &Settings, args: &CloudArgs) -> std::
     let note = if settings.kvm { "" } else { "   # guests are emulated: QEMU cannot use KVM here" };
     say::line(&format!(
         "  virsh --connect {} list{note}",
-        crate::shell::word(libvirtd::uri(layout, settings))
+        crate::shell::quote(libvirtd::uri(layout, settings))
     ))?;
     if !bridge::host_forwards() {
         say::line("  sysctl net.ipv4.ip_forward=1   # only if servers shall reach other machines")?;

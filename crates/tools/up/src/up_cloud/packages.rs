@@ -78,8 +78,8 @@ pub fn unpack(name: impl Fn() -> anyhow::Result<String>, to: &Path) -> anyhow::R
 
 /// The package of Debian's newest kernel for clouds.
 pub fn kernel() -> anyhow::Result<String> {
-    let said = run_line("apt-cache depends linux-image-cloud-amd64")?;
-    let name = said.lines().find_map(|l| l.trim().strip_prefix("Depends: "));
+    let output = run_line("apt-cache depends linux-image-cloud-amd64")?;
+    let name = output.lines().find_map(|l| l.trim().strip_prefix("Depends: "));
     name.map(str::to_owned).context("apt knows no linux-image-cloud-amd64")
 }
 

@@ -1,7 +1,7 @@
 //! The cloud's pools and users in Ceph.
 
 use crate::layout::Layout;
-use crate::monitors::{self, ask};
+use crate::monitors::{self, mon_command};
 use crate::process;
 use anyhow::ensure;
 use deploy::cloud_needs::{PGS, POOLS, users};
@@ -29,7 +29,7 @@ fn run(cluster: &Path, tool: &str, words: &[&str]) -> anyhow::Result<String> {
 pub async fn check_code(layout: &Layout, code: &ErasureCode) -> anyhow::Result<()> {
     let mon = monitors::connect(layout, &layout.conf()).await?;
     let get = json!({"prefix": "osd erasure-code-profile get", "name": data_pool(CODED_POOLS[0])});
-    let profile = ask(&mon, get).await.unwrap_or_default();
+    let profile = mon_command(&mon, get).await.unwrap_or_default();
     let has = |key, count| profile.lines().any(|line| line == format!("{key}={count}"));
     ensure!(has("k", code.k) && has("m", code.m), "--erasure-code {code}: this cloud was made without it");
     Ok(())
@@ -49,12 +49,13 @@ pub async fn make(
     code: Option<&ErasureCode>,
 ) -> anyhow::Result<()> {
     for pool in POOLS {
-        ask(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": PGS})).await?;
-        ask(mon, json!({"prefix": "osd pool application enable", "pool": pool, "app": "rbd"})).await?;
+        mon_command(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": PGS})).await?;
+        mon_command(mon, json!({"prefix": "osd pool application enable", "pool": pool, "app": "rbd"}))
+            .await?;
     }
     for (user, caps) in users() {
-        if ask(mon, json!({"prefix": "auth get", "entity": user})).await.is_err() {
-            ask(mon, json!({"prefix": "auth get-or-create", "entity": user, "caps": caps})).await?;
+        if mon_command(mon, json!({"prefix": "auth get", "entity": user})).await.is_err() {
+            mon_command(mon, json!({"prefix": "auth get-or-create", "entity": user, "caps": caps})).await?;
         }
     }
     if let Some(code) = code {
@@ -67,7 +68,7 @@ pub async fn make(
     // `mon rebuild` takes the users' rights from these files, so they must have those to the data pools.
     let home = layout.home("cloud");
     for (user, _) in users() {
-        let keyring = ask(mon, json!({"prefix": "auth get", "entity": user})).await?;
+        let keyring = mon_command(mon, json!({"prefix": "auth get", "entity": user})).await?;
         write_secret(&home.join(format!("ceph.{user}.keyring")), &keyring)?;
     }
     let hosts = monitors::config(cluster)?.str("mon_host");

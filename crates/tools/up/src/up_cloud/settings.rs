@@ -156,7 +156,7 @@ impl Settings {
     }
 
     /// The cloud that `up` shall run: the folder's, a new one, or none. Nothing is written.
-    pub fn wanted(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
+    pub fn desired(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
         let Some(mut settings) = Settings::saved_or_new(layout, args)? else { return Ok(None) };
         settings.grow(layout, args)?;
         if let Some(folder) = &args.client_lib {
@@ -192,13 +192,13 @@ impl Settings {
 
     /// Takes the flags for members and hosts.
     fn grow(&mut self, layout: &Layout, args: &CloudArgs) -> anyhow::Result<()> {
-        let wanted = |flag: &str, given: Option<u8>, there: usize| {
+        let desired = |flag: &str, given: Option<u8>, there: usize| {
             let n = given.map_or(there, usize::from);
             ensure!(n >= there, "{flag} {n}: the cloud has {there}, and `up` takes none away");
             Ok(n)
         };
-        let members = wanted("--members", args.members, self.member_count())?;
-        let hosts = wanted("--hosts", args.hosts, self.host_count())?;
+        let members = desired("--members", args.members, self.member_count())?;
+        let hosts = desired("--hosts", args.hosts, self.host_count())?;
         let is_fake = self.hypervisor == Hypervisor::Fake;
         ensure!(
             is_fake || hosts == 1,
@@ -251,7 +251,7 @@ impl Settings {
         ensure!(
             !args.tls || old.tls || layout.home("cloud").join(tls::client_files::CA).exists(),
             "--tls is for a new cloud. To switch this one: loligo tls enable --openrc {}",
-            crate::shell::word(layout.dir.join("openrc"))
+            crate::shell::quote(layout.dir.join("openrc"))
         );
         Ok(Some(old))
     }

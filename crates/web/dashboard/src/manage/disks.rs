@@ -3,7 +3,7 @@
 use super::common::{Ceph, LIVE, Outcome, table};
 use http_core::Fault;
 use serde_json::json;
-use steward_core::disk_orders::{self as keys, Order, Progress, Report, Task};
+use steward_core::disk_jobs::{self as keys, DiskJob, Progress, Report, Task};
 use web::cloud::{no_page, submit};
 use web::format::{bytes, escape};
 use web::{Action, Block, Cell, Field, Form, Page, Row, Section, Tone, Visit};
@@ -14,7 +14,7 @@ const IN_FILE: &str = "Make the same change in cluster.toml, or its next apply u
 struct Host {
     name: String,
     report: Report,
-    order: Option<Order>,
+    order: Option<DiskJob>,
 }
 
 async fn hosts(ceph: &Ceph) -> Result<Vec<Host>, Fault> {
@@ -23,8 +23,8 @@ async fn hosts(ceph: &Ceph) -> Result<Vec<Host>, Fault> {
         let name = key.strip_prefix(keys::PREFIX)?.strip_suffix("/report")?;
         // It goes into caps.
         name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)).then_some(())?;
-        let order = all.get(&keys::order_key(name)).and_then(|text| serde_json::from_str(text).ok());
-        Some(Host { name: name.to_owned(), report: serde_json::from_str(text).ok()?, order })
+        let job = all.get(&keys::job_key(name)).and_then(|text| serde_json::from_str(text).ok());
+        Some(Host { name: name.to_owned(), report: serde_json::from_str(text).ok()?, order: job })
     };
     Ok(all.iter().filter_map(host).collect())
 }
@@ -35,13 +35,13 @@ impl Host {
     }
 
     /// An order that the host has not begun.
-    fn waiting(&self) -> Option<&Order> {
-        self.order.as_ref().filter(|order| self.report.last.as_ref().is_none_or(|last| last.0 != order.id))
+    fn waiting(&self) -> Option<&DiskJob> {
+        self.order.as_ref().filter(|job| self.report.last.as_ref().is_none_or(|last| last.0 != job.id))
     }
 
     fn notice(&self) -> Option<Block> {
-        if let Some(order) = self.waiting() {
-            return Some(Block::Notice(Tone::Busy, format!("{}: waiting for the host", order.task)));
+        if let Some(job) = self.waiting() {
+            return Some(Block::Notice(Tone::Busy, format!("{}: waiting for the host", job.task)));
         }
         let (_, task, progress) = self.report.last.as_ref()?;
         Some(match progress {
@@ -95,15 +95,15 @@ impl Host {
         let keyring =
             keyring(json!({"prefix": "auth get-or-create", "entity": self.lent_user(), "caps": caps}))
                 .await?;
-        let order = Order { id: runtime::System::random_u64(), task, keyring, bootstrap };
-        ceph.set(&keys::order_key(&self.name), &order).await.map(|()| URL.to_owned())
+        let job = DiskJob { id: runtime::System::random_u64(), task, keyring, bootstrap };
+        ceph.set(&keys::job_key(&self.name), &job).await.map(|()| URL.to_owned())
     }
 
     /// A host that begins at this moment has lost its rights, and fails at its first step.
     async fn cancel(&self, ceph: &Ceph) -> Outcome {
         if self.waiting().is_some() {
             ceph.run(json!({"prefix": "auth rm", "entity": self.lent_user()})).await?;
-            ceph.run(json!({"prefix": "config-key rm", "key": keys::order_key(&self.name)})).await?;
+            ceph.run(json!({"prefix": "config-key rm", "key": keys::job_key(&self.name)})).await?;
         }
         Ok(web::Response::Redirect(URL.to_owned()))
     }

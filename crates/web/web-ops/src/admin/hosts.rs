@@ -73,8 +73,8 @@ async fn migrations(session: &Session, filter: Option<(&str, &str)>) -> Result<S
         };
         let cells = [
             server.map_or(Cell::code(id), |server| server_link(id, &server.name)),
-            Cell::badge(format::words(&summary.status), tone),
-            Cell::text(format::words(&migration.migration_type)),
+            Cell::badge(format::humanize(&summary.status), tone),
+            Cell::text(format::humanize(&migration.migration_type)),
             host_link(summary.source_compute.as_deref()),
             host_link(summary.dest_compute.as_deref()),
             Cell::time(&summary.created_at),
@@ -136,7 +136,7 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
     let (host, url) = (hypervisor(session, name).await?, below(URL, name));
     let service = &host.service.id;
     let page = |title| Page::new(title).under(name, &url);
-    let ask = |form: Form, question| form.confirm(question, vec![Cell::text(name)]).cancel(&url);
+    let confirm = |form: Form, question| form.confirm(question, vec![Cell::text(name)]).cancel(&url);
     match action {
         "enable" if visit.is_post() => {
             session.api.enable_host(service).await?;
@@ -150,14 +150,14 @@ pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> 
             };
             submit(
                 page("Disable"),
-                ask(form, "Disable this host? It keeps its servers, and gets no new ones."),
+                confirm(form, "Disable this host? It keeps its servers, and gets no new ones."),
                 disable,
             )
             .await
         }
         "drain" => {
             let form =
-                ask(Form::new(visit, "Drain", []), "Disable this host, and move all its servers away?");
+                confirm(Form::new(visit, "Drain", []), "Disable this host, and move all its servers away?");
             if !form.is_valid() {
                 return Ok(page("Drain").with(form).into());
             }

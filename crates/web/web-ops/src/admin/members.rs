@@ -4,7 +4,7 @@ use crate::storage::{self, Check};
 use http_core::Fault;
 use std::net::SocketAddr;
 use web::cloud::{Session, submit};
-use web::format::{escape, words};
+use web::format::{escape, humanize};
 use web::{Action, Block, Cell, Column, Form, Page, Response, Row, Table, Tone, Visit};
 
 pub const URL: &str = "/dashboard/admin/members";
@@ -35,12 +35,12 @@ impl Members {
         let down = Vec::from_iter(self.all.iter().filter(|member| member.role == "down"));
         let names = Vec::from_iter(down.iter().map(|member| member.name.as_str())).join(", ");
         let verb = if down.len() == 1 { "is" } else { "are" };
-        let place = |member: &&Member| Some(format!("{} at {}", member.name, member.addresses?[0]));
+        let location = |member: &&Member| Some(format!("{} at {}", member.name, member.addresses?[0]));
         (!down.is_empty()).then(|| Check {
             badge: Cell::badge("CLOUD_MEMBER_DOWN", Tone::Warn),
             summary: format!("{} of the cloud's {} members {verb} down: {names}", down.len(), self.all.len()),
             advice: observer::advice("CLOUD_MEMBER_DOWN"),
-            details: down.iter().filter_map(place).collect(),
+            details: down.iter().filter_map(location).collect(),
         })
     }
 
@@ -66,7 +66,7 @@ fn row(member: &Member) -> Row {
         _ => Tone::Bad,
     };
     let [api, peer] = member.addresses.map(|both| both.map(|at| at.to_string())).unwrap_or_default();
-    let role = Cell::badge(words(member.role), tone);
+    let role = Cell::badge(humanize(member.role), tone);
     let row = Row::new(&member.name, [Cell::text(&member.name), role, Cell::code(api), Cell::code(peer)]);
     let remove = Action::link("Remove", format!("{URL}/{}/remove", escape(&member.name))).danger();
     if matches!(member.role, "down" | "joining") { row.action(remove) } else { row }

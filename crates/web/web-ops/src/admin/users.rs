@@ -88,14 +88,14 @@ async fn create(session: &Session, visit: &Visit) -> Outcome {
 }
 
 fn role_row(user: &User, RoleAssignment { scope, role, .. }: &RoleAssignment) -> Row {
-    let place = match (&scope.project, &scope.domain) {
+    let location = match (&scope.project, &scope.domain) {
         (Some(project), _) => project.link(),
         (None, Some(domain)) => Cell::text(format!("domain {}", domain.name)),
         (None, None) => Cell::text("the system"),
     };
     let project = scope.project.as_ref().map(|project| project.id.as_str());
     let row =
-        Row::new(format!("{} {}", project.unwrap_or_default(), role.id), [place, Cell::text(&role.name)]);
+        Row::new(format!("{} {}", project.unwrap_or_default(), role.id), [location, Cell::text(&role.name)]);
 
     match project.filter(|_| scope.inherited_to.is_none()) {
         Some(project) => {

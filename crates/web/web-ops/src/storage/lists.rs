@@ -62,7 +62,7 @@ pub async fn pools(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
                 _ => format!("{}, at least {}", pool.size, pool.min_size),
             }),
             Cell::number(pool.pg_num.into()),
-            space.get(id).map_or_else(none, |space| usage(space.stored, space.room(), format::bytes)),
+            space.get(id).map_or_else(none, |space| usage(space.stored, space.capacity(), format::bytes)),
             space.get(id).map_or_else(none, |space| Cell::number(space.objects)),
             iops,
             throughput,

@@ -110,10 +110,11 @@ pub async fn one(cluster: &Cluster, visit: &Visit, osd: OsdId) -> Result<Page, E
     if !map.exists(osd) {
         return Err(Error::Failed(format!("There is no osd.{}.", osd.0)));
     }
-    let place = map.crush.above(osd.0).into_iter().map(|(kind, name)| Cell::text(format!("{kind} {name}")));
+    let location =
+        map.crush.above(osd.0).into_iter().map(|(kind, name)| Cell::text(format!("{kind} {name}")));
     let address = map.addrs(osd).and_then(|all| all.0.first()?.sock).map(|at| at.to_string());
     let mut facts = vec![
-        ("Place", Cell::list(place)),
+        ("Place", Cell::list(location)),
         ("Class", Cell::text(map.crush.device_class(osd.0).unwrap_or_default())),
         ("Address", Cell::code(address.unwrap_or_default())),
         ("Space", osds.usage(&[osd.0])),

@@ -176,8 +176,9 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Che
             // The largest pools fill the row.
             let largest = pools.into_iter().take(3 - (meters.len() - 1) % 4);
             meters.extend(
-                largest
-                    .map(|pool| meter(format!("Pool {}", pool.name), pool.stats.stored, pool.stats.room())),
+                largest.map(|pool| {
+                    meter(format!("Pool {}", pool.name), pool.stats.stored, pool.stats.capacity())
+                }),
             );
         }
         page = page.with(Block::Meters(meters)).with(facts(cluster, &status));

@@ -198,9 +198,9 @@ pub async fn storage_of(cluster: &Cluster, server: &Server) -> Vec<Section> {
     }
     let table = cluster.observer.pgs().await;
     let osds = async { osds(cluster, &disks, &*table.clone()?).await }.await;
-    let place = cluster.fsid.as_ref().map(|fsid| format!(" in cluster {fsid}")).unwrap_or_default();
+    let location = cluster.fsid.as_ref().map(|fsid| format!(" in cluster {fsid}")).unwrap_or_default();
     vec![
-        Section::new(format!("Disks{place}")).with(images(cluster, &disks, table.as_deref().ok())),
-        Section::new(format!("OSDs{place}")).with(osds.map_or_else(|e| unknown(&e), Block::from)),
+        Section::new(format!("Disks{location}")).with(images(cluster, &disks, table.as_deref().ok())),
+        Section::new(format!("OSDs{location}")).with(osds.map_or_else(|e| unknown(&e), Block::from)),
     ]
 }

@@ -4,7 +4,7 @@ use super::item::{Calls, Item, get, name_or_id};
 use super::networks::NETWORKS;
 use super::resource::{Listing, Operation, Outcome, Resource, no_page};
 use super::session::Session;
-use crate::format::words;
+use crate::format::humanize;
 use crate::{Block, Cell, Column, Row, Section, Table, Tone, Visit};
 use cloud_api::balancer::{Balancer, Listener, Member, Operating, Pool, Provisioning, Status};
 use cloud_client::Resource as _;
@@ -50,7 +50,7 @@ fn name(status: &Status) -> String {
 fn health(status: &Status) -> Cell {
     if status.provisioning_status != Provisioning::Active {
         let tone = if status.provisioning_status == Provisioning::Error { Tone::Bad } else { Tone::Busy };
-        return Cell::badge(words(status.provisioning_status.as_str()), tone);
+        return Cell::badge(humanize(status.provisioning_status.as_str()), tone);
     }
 
     let tone = match status.operating_status {
@@ -59,7 +59,7 @@ fn health(status: &Status) -> Cell {
         Operating::Degraded | Operating::Draining => Tone::Warn,
         Operating::Offline | Operating::NoMonitor => Tone::Idle,
     };
-    Cell::badge(words(status.operating_status.as_str()), tone)
+    Cell::badge(humanize(status.operating_status.as_str()), tone)
 }
 
 pub async fn route(s: &Session, visit: &Visit, path: &[&str]) -> Outcome {

@@ -3,7 +3,7 @@
 use super::item::{Calls, Item, all, badge, get, name_or_id};
 use super::resource::{Listing, Operation, Outcome, Resource, name_field, submit};
 use super::session::Session;
-use crate::format::{escape, words};
+use crate::format::{escape, humanize};
 use crate::{Action, Block, Cell, Column, Field, Row, Visit};
 use bytes::Bytes;
 use cloud_api::image::views::Image;
@@ -53,7 +53,7 @@ impl Item for Image {
             badge(&self.status),
             Cell::text(&self.disk_format),
             size(self.size),
-            Cell::text(words(&self.visibility)),
+            Cell::text(humanize(&self.visibility)),
             Cell::time(&self.created_at),
         ];
         Row::new(self.key(), cells)
@@ -88,7 +88,7 @@ fn show(s: &Session, image: &Image) -> crate::Page {
         ("Format", Cell::text(&image.disk_format)),
         ("Size of the file", size(image.size)),
         ("Size of the disk", size(image.virtual_size)),
-        ("Visibility", Cell::text(words(&image.visibility))),
+        ("Visibility", Cell::text(humanize(&image.visibility))),
         ("Created", Cell::time(&image.created_at)),
         ("ID", Cell::code(image.key())),
         ("MD5", Cell::code(&image.checksum)),

@@ -2,7 +2,7 @@
 
 use super::resource::{Listing, Resource};
 use super::session::Session;
-use crate::format::words;
+use crate::format::humanize;
 use crate::{Cell, LocalFuture, Row, Tone};
 use cloud_api::balancer::Balancer;
 use cloud_client::{Call, Query, Resource as _};
@@ -61,7 +61,7 @@ pub fn tone(status: &str) -> Tone {
 
 /// The badge of any service's status.
 pub fn badge(status: &str) -> Cell {
-    Cell::badge(words(status), tone(status))
+    Cell::badge(humanize(status), tone(status))
 }
 
 /// Ids and names for a field.

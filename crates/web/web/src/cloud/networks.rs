@@ -3,7 +3,7 @@
 use super::item::{Calls, Item, all, badge, choices, get, name_or_id, without_nulls};
 use super::resource::{Listing, Operation, Outcome, Resource, name_field, no_page, submit};
 use super::session::Session;
-use crate::format::{escape, words};
+use crate::format::{escape, humanize};
 use crate::{Block, Cell, Column, Field, Form, PAGE_ROWS, Row, Section, Table, Visit};
 use cloud_api::IdOf;
 use cloud_api::network::networks::Network;
@@ -114,7 +114,7 @@ fn device_of(port: &Port) -> Cell {
         Some(("compute", _)) => Cell::link("Server", format!("/dashboard/servers/{id}")),
         Some((_, "load_balancer")) => Cell::link("Load balancer", format!("/dashboard/balancers/{id}")),
         Some((_, role)) if role.contains("router") => Cell::link("Router", format!("{}/{id}", ROUTERS.url)),
-        other => Cell::text(words(other.map_or(owner, |(_, role)| role))),
+        other => Cell::text(humanize(other.map_or(owner, |(_, role)| role))),
     }
 }
 

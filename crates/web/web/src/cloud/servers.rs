@@ -6,7 +6,7 @@ use super::resource::{Listing, Operation, Outcome, Resource, no_page};
 use super::server_forms;
 use super::session::Session;
 use super::volumes::VOLUMES;
-use crate::format::{bytes, escape, words};
+use crate::format::{bytes, escape, humanize};
 use crate::{Action, Block, Cell, Column, Html, Live, Page, Response, Row, Section, Table, Tone, Visit};
 use askama::Template;
 use cloud_api::compute::actions::RebootType;
@@ -115,7 +115,7 @@ impl Item for Server {
 /// The badge of a server's status. It shows the server's task while there is one.
 pub fn server_status(server: &Server) -> Cell {
     match server.details.as_ref().and_then(|details| details.task_state.as_deref()) {
-        Some(task) if server.status != ServerStatus::Error => Cell::badge(words(task), Tone::Busy),
+        Some(task) if server.status != ServerStatus::Error => Cell::badge(humanize(task), Tone::Busy),
         _ => badge(server.status.as_str()),
     }
 }
@@ -199,7 +199,10 @@ async fn history(s: &Session, server: &Server) -> Result<Table, Fault> {
             Some(message) => Cell::badge(message, Tone::Bad),
             None => Cell::text(""),
         };
-        Row::new(event.request_id, [Cell::text(words(&event.action)), Cell::time(&event.start_time), result])
+        Row::new(
+            event.request_id,
+            [Cell::text(humanize(&event.action)), Cell::time(&event.start_time), result],
+        )
     };
 
     let events = s.api.server_history(&server.id(), HISTORY_ROWS).await?;

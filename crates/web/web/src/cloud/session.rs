@@ -40,7 +40,7 @@ impl InProcess {
         let mut request = Request { method: call.method, path, query, ..self.origin.clone() };
         request.headers.extend(call.headers().into_iter().map(|(name, value)| (name.to_owned(), value)));
         request.body = call.body;
-        System::random(&mut request.dice);
+        System::random(&mut request.random);
 
         self.api.call(request, file)
     }

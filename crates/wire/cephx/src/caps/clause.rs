@@ -18,7 +18,7 @@ pub(super) enum Clause {
 /// See [`Clause::Named`].
 pub(super) struct Named {
     /// `service`, `module` or `command`.
-    pub word: &'static str,
+    pub keyword: &'static str,
     /// What it names.
     pub name: String,
     /// Constraints, where the word takes them.
@@ -28,7 +28,7 @@ pub(super) struct Named {
 }
 
 /// What a word of the grammar takes behind its name.
-pub(super) struct Word {
+pub(super) struct Keyword {
     pub word: &'static str,
     /// `with k=v`.
     pub with: bool,
@@ -39,7 +39,7 @@ pub(super) struct Word {
 /// A grammar: its words in the order in which they are tried, and whether it is the manager's (profiles take
 /// arguments, spaces are allowed around `=`).
 pub(super) struct Grammar {
-    pub words: &'static [Word],
+    pub keywords: &'static [Keyword],
     pub manager: bool,
 }
 
@@ -56,7 +56,7 @@ impl Grammar {
                 Some((Clause::Letters(allow, fs.unwrap_or_default()), c.network()))
             })
             .or_else(|| self.profile(c))
-            .or_else(|| self.words.iter().find_map(|w| self.named(c, w)))?;
+            .or_else(|| self.keywords.iter().find_map(|w| self.named(c, w)))?;
         c.spaces();
         Some(clause)
     }
@@ -78,7 +78,7 @@ impl Grammar {
         })
     }
 
-    fn named(&self, c: &mut Cursor<'_>, w: &Word) -> Option<(Clause, Option<Network>)> {
+    fn named(&self, c: &mut Cursor<'_>, w: &Keyword) -> Option<(Clause, Option<Network>)> {
         c.attempt(|c| {
             c.lit("allow")?;
             c.keyword(w.word)?;
@@ -89,7 +89,7 @@ impl Grammar {
                 c.spaces()?;
                 allow = c.rwx()?;
             }
-            Some((Clause::Named(Named { word: w.word, name, args, allow }), c.network()))
+            Some((Clause::Named(Named { keyword: w.word, name, args, allow }), c.network()))
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Capabilities at the manager (`src/mgr/MgrCap.cc` of stock).
 
-use super::clause::{Clause, Grammar, Word, add_up, needed};
+use super::clause::{Clause, Grammar, Keyword, add_up, needed};
 use super::constraint::{Args, Constraints, all_hold, fmt_constraints};
 use super::text::{ANY, CapError, Cursor, Network, R, W, admits, fmt_list, fmt_rwx, quote};
 use std::fmt;
@@ -113,19 +113,23 @@ impl MgrCap {
         exec: bool,
         addr: &EntityAddr,
     ) -> bool {
-        let here = self.grants.iter().filter(|g| admits(&g.network, addr));
+        let admitted = self.grants.iter().filter(|g| admits(&g.network, addr));
         let rights = |g: &MgrGrant| {
             if g.is_allow_all() { ANY } else { g.allowed(service, module, command, args) }
         };
-        add_up(here.map(rights), needed(read, write, exec))
+        add_up(admitted.map(rights), needed(read, write, exec))
     }
 }
 
-const fn word(word: &'static str, with: bool, letters: bool) -> Word {
-    Word { word, with, letters }
+const fn keyword(name: &'static str, with: bool, letters: bool) -> Keyword {
+    Keyword { word: name, with, letters }
 }
 const GRAMMAR: Grammar = Grammar {
-    words: &[word("service", false, true), word("module", true, true), word("command", true, false)],
+    keywords: &[
+        keyword("service", false, true),
+        keyword("module", true, true),
+        keyword("command", true, false),
+    ],
     manager: true,
 };
 
@@ -136,7 +140,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MgrGrant> {
         Clause::Letters(allow, _) => g.allow = allow,
         Clause::Profile(profile, args) => (g.profile, g.args) = (profile, args),
         Clause::Named(n) => {
-            match n.word {
+            match n.keyword {
                 "service" => g.service = n.name,
                 "module" => g.module = n.name,
                 _ => g.command = n.name,
@@ -151,11 +155,11 @@ impl fmt::Display for MgrGrant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.profile.is_empty() {
             f.write_str("allow")?;
-            for (word, v) in
+            for (keyword, v) in
                 [("service", &self.service), ("module", &self.module), ("command", &self.command)]
             {
                 if !v.is_empty() {
-                    write!(f, " {word} {}", quote(v))?;
+                    write!(f, " {keyword} {}", quote(v))?;
                     break;
                 }
             }

@@ -1,6 +1,6 @@
 //! Capabilities at monitors (`src/mon/MonCap.cc` of stock, profiles as of 16.2).
 
-use super::clause::{Clause, Grammar, Word, add_up, needed};
+use super::clause::{Clause, Grammar, Keyword, add_up, needed};
 use super::constraint::{Args, Constraint, Constraints, all_hold, fmt_constraints};
 use super::text::{ANY, CapError, Cursor, Network, R, W, X, admits, fmt_list, fmt_rwx, quote};
 use std::fmt;
@@ -225,18 +225,18 @@ impl MonCap {
         exec: bool,
         addr: &EntityAddr,
     ) -> bool {
-        let here = self.grants.iter().filter(|g| admits(&g.network, addr));
+        let admitted = self.grants.iter().filter(|g| admits(&g.network, addr));
         let rights = |g: &MonGrant| {
             if g.is_allow_all() { ANY } else { g.allowed(entity, service, command, args) }
         };
-        add_up(here.map(rights), needed(read, write, exec))
+        add_up(admitted.map(rights), needed(read, write, exec))
     }
 }
 
 const GRAMMAR: Grammar = Grammar {
-    words: &[
-        Word { word: "service", with: false, letters: true },
-        Word { word: "command", with: true, letters: false },
+    keywords: &[
+        Keyword { word: "service", with: false, letters: true },
+        Keyword { word: "command", with: true, letters: false },
     ],
     manager: false,
 };
@@ -248,7 +248,7 @@ fn grant(c: &mut Cursor<'_>) -> Option<MonGrant> {
         Clause::Letters(allow, fs_name) => (g.allow, g.fs_name) = (allow, fs_name),
         Clause::Profile(profile, _) => g.profile = profile,
         Clause::Named(n) => {
-            if n.word == "service" {
+            if n.keyword == "service" {
                 g.service = n.name;
             } else {
                 g.command = n.name;

@@ -187,8 +187,8 @@ impl Pair {
     }
     pub fn new(a: EntityName, b: EntityName, auth: AuthKind) -> Pair {
         let side = |name: EntityName, port: u16| {
-            let mut dice = dice::Dice::new(u64::from(port));
-            let mut ep = Endpoint::new(config(name), Box::new(move || dice.roll()));
+            let mut rng = rng::Rng::new(u64::from(port));
+            let mut ep = Endpoint::new(config(name), Box::new(move || rng.next_u64()));
             ep.my_addrs = addr(port, u32::from(port));
             Side { ep, got: Vec::new(), msgs: Vec::new(), log: Vec::new(), bufs: BTreeMap::new(), name }
         };

@@ -1,25 +1,25 @@
 //! The fuzz targets over recorded handshakes: cut, changed and extended, from a fixed seed; and over noise.
 
 use crate::common::*;
-use dice::Dice;
 use msgr::fuzz;
+use rng::Rng;
 use std::time::Duration;
 use types::{EntityName, EntityType};
 
-fn mutate(seed: &[u8], dice: &mut Dice) -> Vec<u8> {
+fn mutate(seed: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut v = seed.to_vec();
-    for _ in 0..dice.index(6) {
-        match dice.index(4) {
-            0 => v.truncate(dice.index(v.len() + 1)),
+    for _ in 0..rng.index(6) {
+        match rng.index(4) {
+            0 => v.truncate(rng.index(v.len() + 1)),
             1 if !v.is_empty() => {
-                let at = dice.index(v.len());
-                v[at] = dice.roll() as u8;
+                let at = rng.index(v.len());
+                v[at] = rng.next_u64() as u8;
             }
             2 => {
-                let at = dice.index(v.len() + 1);
-                v.insert(at, dice.roll() as u8);
+                let at = rng.index(v.len() + 1);
+                v.insert(at, rng.next_u64() as u8);
             }
-            _ => v.extend((0..dice.index(60)).map(|i| i as u8)),
+            _ => v.extend((0..rng.index(60)).map(|i| i as u8)),
         }
     }
     v
@@ -46,10 +46,10 @@ fn nothing_panics_on_mutated_handshakes_and_noise() {
     v1.extend_from_slice(&[0; 8]);
     v1.extend_from_slice(&[14, 1, 2, 3, 4, 5, 6, 7, 8]);
     seeds.push(v1);
-    let mut dice = Dice::new(42);
+    let mut rng = Rng::new(42);
     for _ in 0..4000 {
-        let seed = &seeds[dice.index(seeds.len())];
-        let bytes = mutate(seed, &mut dice);
+        let seed = &seeds[rng.index(seeds.len())];
+        let bytes = mutate(seed, &mut rng);
         fuzz::fuzz_v2_server(&bytes);
         fuzz::fuzz_v2_client(&bytes);
         fuzz::fuzz_v1_server(&bytes);

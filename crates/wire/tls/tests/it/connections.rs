@@ -46,8 +46,8 @@ async fn only_a_valid_member_of_the_pinned_ca_is_trusted() {
         (authority::issue(&ours.api, &["127.0.0.1".into()], now()).unwrap(), "not valid for name"),
     ] {
         acceptor.serve(&identity, None).unwrap();
-        let said = download(&acceptor, &ours).await.unwrap_err().to_string();
-        assert!(said.contains(cause), "{said:?} does not say {cause:?}");
+        let message = download(&acceptor, &ours).await.unwrap_err().to_string();
+        assert!(message.contains(cause), "{message:?} does not say {cause:?}");
     }
     // The operator's certificate does not reach our own clients, even if it has their name.
     acceptor.serve(&member(&ours.api, now()), Some(&member(&other.api, now()))).unwrap();

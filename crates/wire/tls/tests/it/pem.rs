@@ -41,7 +41,7 @@ fn a_refusal_names_its_cause() {
         format!("{:#}", pem::check(&Identity { chain: chain.into(), key: key.into() }, at).unwrap_err())
     };
     let no_der = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-    for (said, cause) in [
+    for (message, cause) in [
         (refusal(&good.chain, &other.key, now()), "does not belong"),
         (refusal(&good.chain, &good.key, now() + 31 * DAY), "\"loligo server\" expired on 2"),
         (refusal(&good.chain, &good.key, now() - 2 * DAY), "not valid before"),
@@ -55,7 +55,7 @@ fn a_refusal_names_its_cause() {
         (refusal(&(good.chain.clone() + &other_ca.chain), &good.key, now()), "no part of"),
         (refusal(&ca.chain, &ca.key, now()), "no subjectAltName"),
     ] {
-        assert!(said.contains(cause), "{said:?} does not say {cause:?}");
+        assert!(message.contains(cause), "{message:?} does not say {cause:?}");
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(1 << 30).unwrap();

@@ -5,7 +5,7 @@ use crate::servers::{id_of, settle};
 use crate::world::World;
 use cloud_core::compute::{HostSettings, HostsReport};
 use cloud_core::members::Command;
-use host_state::Told;
+use host_state::AgentReport;
 use host_state::cpu::{CpuChoice, CpuReport, ModelSupport, Processor};
 use http_core::Method::{Get, Post};
 use serde_json::{Value, json};
@@ -18,26 +18,30 @@ fn set(names: &str) -> BTreeSet<String> {
 }
 
 /// The agent's shell sends these reports, so the world's agents do not.
-fn report(w: &mut World, host: usize, told: Told) {
+fn report(w: &mut World, host: usize, report: AgentReport) {
     let (path, secret) = (format!("/compute/agents/node-{host}/told"), w.hosts[host].secret.clone());
-    let number = w.send(Post, &path, &secret, "", &json!(told));
+    let number = w.send(Post, &path, &secret, "", &json!(report));
     w.run(1);
     assert_eq!(w.answers.remove(&number).map(|answer| answer.status), Some(204));
 }
 
 /// Gives a host its features, and models with those that it lacks. A later model is the richer one.
 fn equip(w: &mut World, host: usize, vendor: &str, features: &str, models: &[(&str, &str)]) {
-    (w.hosts[host].facts.cpu_features, w.hosts[host].facts_told) = (set(features), false);
+    (w.hosts[host].facts.cpu_features, w.hosts[host].facts_reported) = (set(features), false);
     let models = models.iter().zip(1..).map(|((name, missing), rank)| {
         ((*name).to_owned(), ModelSupport { features: 10 * rank, missing: set(missing) })
     });
     let processor =
         Processor { vendor: Some(vendor.into()), features: set(features), models: models.collect() };
-    report(w, host, Told { processor: Some(processor), ..Told::default() });
+    report(w, host, AgentReport { processor: Some(processor), ..AgentReport::default() });
 }
 
 fn guest_has(w: &mut World, host: usize, id: &str, features: &str) {
-    report(w, host, Told { guest_cpus: [(id.to_owned(), set(features))].into(), ..Told::default() });
+    report(
+        w,
+        host,
+        AgentReport { guest_cpus: [(id.to_owned(), set(features))].into(), ..AgentReport::default() },
+    );
 }
 
 /// Neither host has all features of the other.
@@ -76,11 +80,11 @@ fn choose(w: &mut World, models: &str, flags: &str) -> CpuReport {
 /// The processor with which a host would start its first server.
 fn desired(w: &mut World, host: usize) -> String {
     w.run(5);
-    w.hosts[host].wanted.servers[0].hardware.custom_cpu.clone().unwrap_or_default().to_string()
+    w.hosts[host].desired.servers[0].hardware.custom_cpu.clone().unwrap_or_default().to_string()
 }
 
 /// The reason why a server with this flavor cannot be made on a host.
-fn no_room(w: &mut World, flavor: &str, host: usize) -> String {
+fn scheduling_failure(w: &mut World, flavor: &str, host: usize) -> String {
     let disk =
         json!({"source_type": "blank", "destination_type": "local", "boot_index": 0, "volume_size": 1});
     let server = json!({
@@ -95,7 +99,7 @@ fn no_room(w: &mut World, flavor: &str, host: usize) -> String {
 fn the_proposed_model_lets_a_guest_move_between_unequal_hosts() {
     let (mut w, network) = unequal_site(1);
     let id = boot(&mut w, &network, "small");
-    assert!(w.hosts.iter().all(|host| host.wanted.reports_cpus));
+    assert!(w.hosts.iter().all(|host| host.desired.reports_cpus));
     stays(&mut w, &id, "0 with the CPU feature mpx");
 
     let proposal = cpu_command(&mut w, HostSettings::ShowCpu).proposals.remove(0);
@@ -148,8 +152,8 @@ fn a_host_that_cannot_run_its_model_takes_no_server_and_starts_those_it_has() {
         ["node-0 cannot run icelake with -mpx,-mxp, and takes no servers", "no host has the CPU feature mxp"];
     assert_eq!(warnings, expected);
     assert_eq!(desired(&mut w, 0), "host-model with -mpx");
-    assert!(no_room(&mut w, "small", 0).contains("0 with the CPU model that is chosen for them"));
-    assert_eq!(no_room(&mut w, "small", 1), "null");
+    assert!(scheduling_failure(&mut w, "small", 0).contains("0 with the CPU model that is chosen for them"));
+    assert_eq!(scheduling_failure(&mut w, "small", 1), "null");
 }
 
 #[test]
@@ -161,7 +165,7 @@ fn an_aggregate_overrides_the_cloud() {
         w.ok(Post, AGGREGATES, json!({"aggregate": {"name": name}}))["aggregate"]["id"].to_string()
     });
     let change = |w: &mut World, id: &str, action: Value, status: u16, cause: &str| {
-        let answer = w.ask(Post, &format!("{AGGREGATES}/{id}/action"), action);
+        let answer = w.api_request(Post, &format!("{AGGREGATES}/{id}/action"), action);
         assert!(answer.status == status && answer.value().to_string().contains(cause), "{}", answer.value());
     };
     let metadata = |key: &str, value: &str| json!({"set_metadata": {"metadata": {key: value}}});
@@ -198,11 +202,11 @@ fn cloud_conf_counts_once_for_each_change() {
 
 #[test]
 fn nothing_of_it_is_stored_before_the_upgrade_is_finalized() {
-    let mut w = World::new(6, 1, libvirt_core::Temper::GOOD);
+    let mut w = World::new(6, 1, libvirt_core::FaultProfile::GOOD);
     w.members.options.cpu = CpuChoice::parse(["", "Skylake", ""]).ok();
     w.go_back_to_level_1();
     w.run(100);
-    assert!(!w.hosts[0].wanted.reports_cpus);
+    assert!(!w.hosts[0].desired.reports_cpus);
     equip(&mut w, 0, "Intel", "avx2", &[("Skylake", "")]);
     let reserve = HostSettings::Reserve { host: "node-0".into(), memory_mib: None, cpus: Some(1) };
     for settings in [HostSettings::ChooseCpu(CpuChoice::default()), reserve] {
@@ -212,7 +216,7 @@ fn nothing_of_it_is_stored_before_the_upgrade_is_finalized() {
     w.run(100);
     let report = cpu_command(&mut w, HostSettings::ShowCpu);
     assert!(
-        w.hosts[0].wanted.reports_cpus
+        w.hosts[0].desired.reports_cpus
             && report.unreported == ["node-0"]
             && report.choice.models == ["Skylake"]
     );
@@ -228,7 +232,7 @@ fn servers_do_not_get_what_a_host_reserves() {
     };
     // The host has 8192 MiB and 4 processors, and the flavor 3072 MiB.
     assert!(!reserve(&mut w, Some(5121), Some(1)));
-    assert!(no_room(&mut w, "huge", 0).contains("0 with 3072 MB of free memory"));
+    assert!(scheduling_failure(&mut w, "huge", 0).contains("0 with 3072 MB of free memory"));
     assert!(!reserve(&mut w, Some(5120), None));
     boot(&mut w, &network, "huge");
 
@@ -240,5 +244,5 @@ fn servers_do_not_get_what_a_host_reserves() {
     let all = w.ok(Get, &path, Value::Null)["inventories"].take();
     assert_eq!((&all["MEMORY_MB"]["reserved"], &all["VCPU"]["reserved"]), (&json!(5120), &json!(1)));
     assert!(reserve(&mut w, Some(0), Some(4)));
-    assert!(no_room(&mut w, "small", 0).contains("0 with 1 free vCPUs"));
+    assert!(scheduling_failure(&mut w, "small", 0).contains("0 with 1 free vCPUs"));
 }

@@ -15,7 +15,7 @@ use crate::world::World;
 use cloud_core::members::Command;
 use cloud_state::compute::Server;
 use http_core::Method::{self, Delete, Post};
-use libvirt_core::{State, Temper};
+use libvirt_core::{FaultProfile, State};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -67,7 +67,7 @@ const INTERRUPTIONS: [Interruption; 3] =
     [Interruption::Reset, Interruption::ResetToError, Interruption::ForceDelete];
 
 #[derive(Clone, Copy, Debug)]
-struct Plot {
+struct ScenarioSpec {
     seed: u64,
     actions: &'static [&'static str],
     /// So many steps of the last action end before the interruption.
@@ -78,9 +78,9 @@ struct Plot {
 }
 
 /// One server with one volume besides its root disk.
-struct Story {
+struct Scenario {
     run: Run,
-    plot: Plot,
+    spec: ScenarioSpec,
     server: String,
     volume: String,
     /// The newest snapshot or backup of the volume.
@@ -96,11 +96,11 @@ fn ledger(w: &mut World) -> &mut Ledger {
     w.ledger.as_mut().expect("a story has one")
 }
 
-impl Story {
-    fn new(plot: Plot, tells: bool) -> Story {
+impl Scenario {
+    fn new(spec: ScenarioSpec, is_verbose: bool) -> Scenario {
         // Odd seeds have several backends.
-        let mut run = Run::new(2 * plot.seed + 1, tells);
-        run.w.set_temper(Temper::GOOD);
+        let mut run = Run::new(2 * spec.seed + 1, is_verbose);
+        run.w.set_fault_profile(FaultProfile::GOOD);
         run.w.ledger = Some(Ledger::default());
         for (id, swap, ephemeral) in FLAVORS {
             let flavor = json!({
@@ -110,9 +110,9 @@ impl Story {
             run.w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
         }
         let volume = run.volumes.keys().next().expect("a run has one").clone();
-        Story {
+        Scenario {
             run,
-            plot,
+            spec,
             server: String::new(),
             volume,
             copy: String::new(),
@@ -126,7 +126,7 @@ impl Story {
     }
 
     /// The answer, if the request is accepted. With it the owner of `id` agrees to this loss.
-    fn ask(
+    fn request(
         &mut self,
         id: &str,
         loss: Option<Loss>,
@@ -138,8 +138,8 @@ impl Story {
         // The work may be done before the answer arrives.
         loss.into_iter().for_each(|loss| ledger(w).permit(id, loss));
         let version = if path.starts_with("/volume") { "volume 3.70" } else { "compute 2.93" };
-        let answer = w.ask_at(version, method, path, body.clone());
-        if self.run.tells {
+        let answer = w.api_request_at(version, method, path, body.clone());
+        if self.run.is_verbose {
             println!("{:?} {method:?} {path} {body}: {} {}", w.now, answer.status, answer.value());
         }
         assert!(matches!(answer.status, 200..=204 | 400 | 404 | 409), "{path} {body}: {}", answer.value());
@@ -156,26 +156,26 @@ impl Story {
 
     fn server_action(&mut self, loss: Option<Loss>, body: Value) -> Option<Value> {
         let id = self.server.clone();
-        self.ask(&id, loss, Post, &format!("{SERVERS}/{id}/action"), body)
+        self.request(&id, loss, Post, &format!("{SERVERS}/{id}/action"), body)
     }
 
     fn volume_action(&mut self, loss: Option<Loss>, body: Value) -> Option<Value> {
         let id = self.volume.clone();
-        self.ask(&id, loss, Post, &format!("{}/volumes/{id}/action", self.run.root), body)
+        self.request(&id, loss, Post, &format!("{}/volumes/{id}/action", self.run.root), body)
     }
 
     fn create(&mut self) -> Option<Value> {
         let w = &mut self.run.w;
         let disk = json!({
             "source_type": "image", "uuid": self.run.image, "boot_index": 0, "volume_size": 1,
-            "destination_type": if self.plot.has_root_volume { "volume" } else { "local" },
+            "destination_type": if self.spec.has_root_volume { "volume" } else { "local" },
             "delete_on_termination": true,
         });
         let server = json!({
-            "name": "s", "flavorRef": w.dice.pick(&FLAVORS).0, "networks": [{"uuid": self.run.network}],
-            "block_device_mapping_v2": [disk], "config_drive": w.dice.one_in(2),
+            "name": "s", "flavorRef": w.rng.pick(&FLAVORS).0, "networks": [{"uuid": self.run.network}],
+            "block_device_mapping_v2": [disk], "config_drive": w.rng.one_in(2),
         });
-        let made = self.ask("", None, Post, SERVERS, json!({"server": server}))?;
+        let made = self.request("", None, Post, SERVERS, json!({"server": server}))?;
         self.server = id_of(&made);
         let root = self.record()?.volumes().next().map(|volume| (volume.to_owned(), self.server.clone()));
         ledger(&mut self.run.w).roots.extend(root);
@@ -184,7 +184,7 @@ impl Story {
 
     /// To any flavor that is large enough.
     fn resize(&mut self) -> Option<Value> {
-        let first = self.run.w.dice.index(FLAVORS.len());
+        let first = self.run.w.rng.index(FLAVORS.len());
         let mut flavors = FLAVORS.iter().cycle().skip(first).take(FLAVORS.len());
         flavors.find_map(|(id, ..)| self.server_action(None, json!({"resize": {"flavorRef": id}})))
     }
@@ -227,9 +227,11 @@ impl Story {
                 self.run.w.command(|_| Command::EnableHost(host.clone())).map(|_| Value::Null)
             }
             "volume-attach" => {
-                self.ask("", None, Post, &attachments, json!({"volumeAttachment": {"volumeId": volume}}))
+                self.request("", None, Post, &attachments, json!({"volumeAttachment": {"volumeId": volume}}))
             }
-            "volume-detach" => self.ask("", None, Delete, &format!("{attachments}/{volume}"), Value::Null),
+            "volume-detach" => {
+                self.request("", None, Delete, &format!("{attachments}/{volume}"), Value::Null)
+            }
             "volume-retype" => self.volume_action(None, retype("fast")),
             "volume-extend" => self.volume_action(None, json!({"os-extend": {"new_size": 2}})),
             "volume-upload" => self
@@ -237,7 +239,7 @@ impl Story {
             "volume-snapshot" | "volume-backup" => {
                 let kind = name.trim_start_matches("volume-");
                 let body = json!({kind: {"volume_id": volume, "force": true}});
-                let made = self.ask("", None, Post, &format!("{root}/{kind}s"), body)?;
+                let made = self.request("", None, Post, &format!("{root}/{kind}s"), body)?;
                 self.copy = id_of(&made);
                 Some(made)
             }
@@ -246,11 +248,11 @@ impl Story {
             "volume-revert" => self.volume_action(content, json!({"revert": {"snapshot_id": copy}})),
             "volume-restore" => {
                 let body = json!({"restore": {"volume_id": volume}});
-                self.ask(&volume, content, Post, &format!("{root}/backups/{copy}/restore"), body)
+                self.request(&volume, content, Post, &format!("{root}/backups/{copy}/restore"), body)
             }
             "volume-force_delete" => self.volume_action(content, json!({"os-force_delete": {}})),
             "volume-delete" => {
-                self.ask(&volume, content, Delete, &format!("{root}/volumes/{volume}"), Value::Null)
+                self.request(&volume, content, Delete, &format!("{root}/volumes/{volume}"), Value::Null)
             }
             _ => self.server_action(None, json!({name: null})),
         }?;
@@ -315,7 +317,7 @@ impl Story {
     }
 
     fn fault(&mut self) {
-        if self.plot.has_faults {
+        if self.spec.has_faults {
             self.run.one_fault();
         }
     }
@@ -327,12 +329,12 @@ impl Story {
             self.act("volume-reimage");
             self.interrupt(Interruption::Reset, true);
         }
-        let first = *self.run.w.dice.pick(&["reboot", "reboot", "rescue", "resize", "rebuild", "evacuate"]);
+        let first = *self.run.w.rng.pick(&["reboot", "reboot", "rescue", "resize", "rebuild", "evacuate"]);
         self.act(if of_volume { "volume-attach" } else { first });
         self.run.w.run(25);
-        for _ in 0..if self.plot.has_faults { 6 } else { 1 } {
+        for _ in 0..if self.spec.has_faults { 6 } else { 1 } {
             let (w, any) = (&mut self.run.w, &ACTIONS[1..]);
-            let (actions, steps, is_reset) = (*w.dice.pick(any), w.dice.below(8), w.dice.one_in(2));
+            let (actions, steps, is_reset) = (*w.rng.pick(any), w.rng.below(8), w.rng.one_in(2));
             for name in actions.iter().filter(|name| **name != "volume-delete") {
                 self.rest();
                 self.act(name);
@@ -385,7 +387,7 @@ impl Story {
 
     /// True if the action had ended before the interruption.
     fn play(mut self) -> Result<bool, String> {
-        let Plot { actions, steps, interruption, has_faults, .. } = self.plot;
+        let ScenarioSpec { actions, steps, interruption, has_faults, .. } = self.spec;
         let (last, earlier) = actions.split_last().expect("a plot has an action");
         let first: &[&str] = if *last == "create" { &[] } else { &["create", "volume-attach"] };
         for name in first.iter().chain(earlier).chain([last]) {
@@ -394,7 +396,7 @@ impl Story {
         }
         let w = &mut self.run.w;
         if has_faults {
-            w.set_temper(super::MILD);
+            w.set_fault_profile(super::MILD);
             (w.peers.unreliable, w.delayed, w.clumsy, w.members.mortal, w.members.lag) = (60, 30, 150, 5, 20);
         }
         let (had_ended, of_volume) = (self.pass(steps), last.starts_with("volume-"));
@@ -406,7 +408,7 @@ impl Story {
 
         let w = &mut self.run.w;
         (0..HOSTS).for_each(|n| w.revive(n));
-        w.set_temper(Temper::GOOD);
+        w.set_fault_profile(FaultProfile::GOOD);
         (w.peers.unreliable, w.delayed, w.clumsy, w.members.mortal, w.members.lag) = (0, 0, 0, 0, 0);
         if !ledger(w).losses(&self.server).contains(&Loss::Server) {
             self.recover()?;
@@ -424,22 +426,22 @@ impl Story {
 }
 
 /// A panic is a finding, too.
-fn tell(plot: Plot, tells: bool, plant: fn(&mut Ledger)) -> Result<bool, String> {
+fn run_scenario(spec: ScenarioSpec, is_verbose: bool, plant: fn(&mut Ledger)) -> Result<bool, String> {
     let end = std::panic::catch_unwind(|| {
-        let mut story = Story::new(plot, tells);
-        plant(ledger(&mut story.run.w));
-        story.play()
+        let mut scenario = Scenario::new(spec, is_verbose);
+        plant(ledger(&mut scenario.run.w));
+        scenario.play()
     });
     let end = end.unwrap_or_else(|panic| Err(panic.downcast_ref().cloned().unwrap_or("a panic".to_owned())));
-    end.map_err(|why| format!("{plot:?}: {why}"))
+    end.map_err(|why| format!("{spec:?}: {why}"))
 }
 
-fn draw(seed: u64) -> Plot {
-    let mut dice = dice::Dice::new(seed);
-    let (actions, steps, has_root_volume) = (*dice.pick(ACTIONS), dice.below(7), dice.one_in(3));
+fn draw(seed: u64) -> ScenarioSpec {
+    let mut rng = rng::Rng::new(seed);
+    let (actions, steps, has_root_volume) = (*rng.pick(ACTIONS), rng.below(7), rng.one_in(3));
     // A deletion ends most of a story.
-    let interruption = if dice.one_in(2) { Interruption::Reset } else { *dice.pick(&INTERRUPTIONS) };
-    Plot { seed, actions, steps, interruption, has_root_volume, has_faults: true }
+    let interruption = if rng.one_in(2) { Interruption::Reset } else { *rng.pick(&INTERRUPTIONS) };
+    ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: true }
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -451,7 +453,8 @@ fn no_write_is_lost_when_actions_are_broken_off_among_faults() {
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);
     let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(2), |_| 1);
-    let findings = (start..start + count).filter_map(|seed| tell(draw(seed), one.is_some(), |_| {}).err());
+    let findings =
+        (start..start + count).filter_map(|seed| run_scenario(draw(seed), one.is_some(), |_| {}).err());
     let findings: Vec<_> = findings.take(10).collect();
     assert!(findings.is_empty(), "{}", findings.join("\n"));
 }
@@ -461,7 +464,7 @@ fn no_write_is_lost_when_actions_are_broken_off_among_faults() {
 #[ignore = "cargo xtask sim --cloud runs it"]
 fn each_long_action_is_broken_off_at_each_step() {
     let only = std::env::var("CLOUD_ACTION").ok();
-    let (mut stories, mut findings) = (0, Vec::new());
+    let (mut scenarios, mut findings) = (0, Vec::new());
     for (n, &actions) in (0..).zip(ACTIONS) {
         let last = actions[actions.len() - 1];
         let roots: &[bool] = if last.starts_with("volume-") { &[false] } else { &[false, true] };
@@ -469,9 +472,10 @@ fn each_long_action_is_broken_off_at_each_step() {
         for (kind, (has_root_volume, interruption)) in (0..).zip(kinds) {
             for steps in (0..20).filter(|_| only.as_ref().is_none_or(|only| only == last)) {
                 let seed = 1000 * n + 100 * kind + steps;
-                let plot = Plot { seed, actions, steps, interruption, has_root_volume, has_faults: false };
-                stories += 1;
-                match tell(plot, only.is_some(), |_| {}) {
+                let spec =
+                    ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: false };
+                scenarios += 1;
+                match run_scenario(spec, only.is_some(), |_| {}) {
                     Ok(false) => continue,
                     Ok(true) => {}
                     Err(finding) => findings.push(finding),
@@ -480,7 +484,7 @@ fn each_long_action_is_broken_off_at_each_step() {
             }
         }
     }
-    println!("{stories} stories");
+    println!("{scenarios} stories");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
 }
 
@@ -489,13 +493,13 @@ fn each_long_action_is_broken_off_at_each_step() {
 fn a_revert_to_the_snapshot_of_an_earlier_move_is_found() {
     let plant = |ledger: &mut Ledger| (ledger.keeps_snapshots, ledger.trusts_snapshots) = (true, true);
     // Only these stories begin by leaving a snapshot. The seed still chooses all that follows.
-    let leaves_snapshot = |plot: &Plot| {
-        matches!(plot.actions, ["resize" | "migrate"])
-            && plot.steps > 4
-            && plot.interruption != Interruption::ForceDelete
-            && !plot.has_root_volume
+    let leaves_snapshot = |spec: &ScenarioSpec| {
+        matches!(spec.actions, ["resize" | "migrate"])
+            && spec.steps > 4
+            && spec.interruption != Interruption::ForceDelete
+            && !spec.has_root_volume
     };
     let plots = (1..).map(draw).filter(leaves_snapshot).take(100);
-    let mut findings = plots.filter_map(|plot| tell(plot, false, plant).err());
+    let mut findings = plots.filter_map(|spec| run_scenario(spec, false, plant).err());
     println!("{}", findings.find(|finding| finding.contains("_disk loses")).expect("the bug is not found"));
 }

@@ -5,7 +5,7 @@ use crate::calls::{ABORT_PIVOT, AbortBlockJob, BlockCopy, BlockJob, MonitorComma
 use crate::event::Event;
 use crate::frame::Request;
 use crate::refusal::{ErrorNumber, Refusal};
-use crate::xml::{Element, Seen, SeenDevice};
+use crate::xml::{Element, ObservedDevice, ObservedDomain};
 use bytes::Bytes;
 use uuid::Uuid;
 
@@ -44,7 +44,7 @@ fn disk<'a>(domain: &'a mut Element, target: &str) -> Option<&'a mut Element> {
 }
 
 fn source(disk: &Element) -> String {
-    SeenDevice::of(disk).map(|disk| disk.source).unwrap_or_default()
+    ObservedDevice::of(disk).map(|disk| disk.source).unwrap_or_default()
 }
 
 fn replace_source(disk: &mut Element, to: &Element) {
@@ -184,7 +184,7 @@ impl Daemon {
 impl super::Live {
     /// The images that QEMU really has as disks.
     pub(super) fn images(&self) -> Vec<String> {
-        let disks = Seen::of(&self.xml).devices.into_iter().filter(|d| d.element.name == "disk");
+        let disks = ObservedDomain::of(&self.xml).devices.into_iter().filter(|d| d.element.name == "disk");
         disks.map(|d| self.unknown_pivots.get(&d.source).cloned().unwrap_or(d.source)).collect()
     }
 }

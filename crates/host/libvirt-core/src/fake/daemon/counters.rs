@@ -1,7 +1,7 @@
 //! The statistics of a guest that does nothing: each of its devices is there, and has counted 0.
 
 use crate::values::{Param, Value};
-use crate::xml::{DeviceName, Element, Seen};
+use crate::xml::{DeviceName, Element, ObservedDomain};
 
 /// By the description of the running guest.
 pub(super) fn of(domain: &Element) -> Vec<Param> {
@@ -12,7 +12,7 @@ pub(super) fn of(domain: &Element) -> Vec<Param> {
     for name in ["current", "maximum"] {
         add(format!("balloon.{name}"), Value::Ulong(number("memory")));
     }
-    for (n, device) in Seen::of(domain).devices.into_iter().enumerate() {
+    for (n, device) in ObservedDomain::of(domain).devices.into_iter().enumerate() {
         let (kind, name, figures) = match device.name {
             DeviceName::Disk(target) => ("block", target, ["rd.bytes", "wr.bytes"]),
             DeviceName::Interface(_) => ("net", device.source, ["rx.bytes", "tx.bytes"]),

@@ -125,7 +125,7 @@ impl Daemon {
         let live =
             Live { id: self.started, xml, is_paused: true, job: Some(Job::Incoming), ..Live::default() };
         self.guests.entry(uuid).or_insert(Guest { name, defined: None, live: None }).live = Some(live);
-        self.tell(uuid, Lifecycle::Started);
+        self.push_event(uuid, Lifecycle::Started);
         Ok(())
     }
 
@@ -161,7 +161,7 @@ impl Daemon {
             return self.acts.push(Act::Send(uuid));
         }
         (live.job, live.is_paused) = (Some(Job::Sent { was_paused }), true);
-        self.tell(uuid, Lifecycle::Suspended);
+        self.push_event(uuid, Lifecycle::Suspended);
         self.performed.push((uuid, Ok(Bytes::copy_from_slice(&xdr::encode(&COOKIE.to_owned())))));
     }
 

@@ -3,9 +3,9 @@
 use crate::auth::commands::add_or_match;
 use crate::auth::keyring_text;
 use crate::mkfs::check_cap;
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
-use command::{Answer, Ask, fail, need, render};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
+use command::{Answer, CommandRequest, fail, need, render};
 use serde_json::json;
 use std::collections::BTreeMap;
 use types::Errno;
@@ -22,7 +22,7 @@ fn check_flags(cap: &str) -> Result<(), (Errno, String)> {
     }
 }
 
-pub(crate) fn authorize(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+pub(crate) fn authorize(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let fs = need(a, "filesystem")?;
     let name = crate::auth::commands::entity(a)?;
     let caps = a.list("caps");

@@ -3,10 +3,10 @@
 use crate::mds::commands::json::{compat, compat_text, filesystem, filesystem_text, fsmap, fsmap_text};
 use crate::mds::{available_standby, human, promote};
 use crate::run::Run::{self, Across, Mds, Read};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
 use crate::{mds, osd};
-use command::{Answer, Ask, done, fail, need, render, text_outs};
+use command::{Answer, CommandRequest, done, fail, need, render, text_outs};
 use serde_json::{Value, json};
 use types::fsmap::{FSCID_NONE, Filesystem, FsMap};
 use types::logentry::LogPrio;
@@ -53,7 +53,7 @@ pub(crate) fn parse_bool(v: &str) -> Result<bool, Fail> {
 }
 
 /// The id of the file system that a command names, or stock's complaint.
-pub(crate) fn fs_arg(mds: &mds::Draft<'_>, a: &Ask) -> Result<i32, Fail> {
+pub(crate) fn fs_arg(mds: &mds::Pending<'_>, a: &CommandRequest) -> Result<i32, Fail> {
     let name = a.text("fs_name");
     if name.is_empty() {
         return Err((Errno::EINVAL, "Missing filesystem name".into()));
@@ -63,11 +63,11 @@ pub(crate) fn fs_arg(mds: &mds::Draft<'_>, a: &Ask) -> Result<i32, Fail> {
 }
 
 /// The map as the asker may see it.
-pub(crate) fn seen(v: &View, a: &Ask) -> FsMap {
+pub(crate) fn visible_map(v: &View, a: &CommandRequest) -> FsMap {
     only(v.mds.map.clone(), a)
 }
 
-fn only(m: FsMap, a: &Ask) -> FsMap {
+fn only(m: FsMap, a: &CommandRequest) -> FsMap {
     match &a.file_systems {
         Some(names) => m.only(&names.iter().map(String::as_str).collect::<Vec<_>>()),
         None => m,
@@ -83,7 +83,7 @@ enum PoolUse {
     Metadata,
 }
 
-fn check_pool(osd: &osd::Draft<'_>, id: PoolId, used_as: PoolUse, force: bool) -> Result<(), Fail> {
+fn check_pool(osd: &osd::Pending<'_>, id: PoolId, used_as: PoolUse, force: bool) -> Result<(), Fail> {
     let m = osd.peek();
     let Some(p) = m.pool(id) else {
         return Err((Errno::ENOENT, format!("pool id '{id}' does not exist")));
@@ -125,7 +125,7 @@ fn check_pool(osd: &osd::Draft<'_>, id: PoolId, used_as: PoolUse, force: bool) -
 }
 
 /// Marks a pool as a file system's.
-fn take_pool(osd: &mut osd::Draft<'_>, id: PoolId, used_as: PoolUse, fs: &str) {
+fn take_pool(osd: &mut osd::Pending<'_>, id: PoolId, used_as: PoolUse, fs: &str) {
     let Some(p) = osd.pool_mut(id) else { return };
     let key = if used_as == PoolUse::Metadata { "metadata" } else { "data" };
     p.application_metadata.entry(CEPHFS.to_owned()).or_default().insert(key.to_owned(), fs.to_owned());
@@ -136,12 +136,12 @@ fn take_pool(osd: &mut osd::Draft<'_>, id: PoolId, used_as: PoolUse, fs: &str) {
     }
 }
 
-fn pool_named(osd: &osd::Draft<'_>, name: &str) -> Result<PoolId, Fail> {
+fn pool_named(osd: &osd::Pending<'_>, name: &str) -> Result<PoolId, Fail> {
     let id = osd.peek().pool_by_name(name);
     id.ok_or_else(|| (Errno::ENOENT, format!("pool '{name}' does not exist")))
 }
 
-fn new(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let (meta_name, data_name) = (need(a, "metadata")?, need(a, "data")?);
     let meta = pool_named(&d.osd, &meta_name)?;
     let data = pool_named(&d.osd, &data_name)?;
@@ -161,7 +161,7 @@ fn new(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
         return fail(Errno::EINVAL, format!("filesystem already exists with name '{name}'"));
     }
     let force = a.flag("force");
-    if !force && sight.manager.pgmap.pool_sum(meta).num_objects > 0 {
+    if !force && volatile.manager.pgmap.pool_sum(meta).num_objects > 0 {
         let text = "already contains some objects. Use an empty pool instead.";
         return fail(Errno::EINVAL, format!("pool '{meta_name}' {text}"));
     }
@@ -211,7 +211,7 @@ fn new(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
 
 fn add_filesystem(
     v: &View,
-    mds: &mut mds::Draft<'_>,
+    mds: &mut mds::Pending<'_>,
     name: &str,
     meta: PoolId,
     data: PoolId,
@@ -259,7 +259,7 @@ fn add_filesystem(
     fscid
 }
 
-fn fs_fail(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn fs_fail(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(&d.mds, a)?;
     let name = a.text("fs_name");
     let mut gids = Vec::new();
@@ -274,7 +274,7 @@ fn fs_fail(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
 }
 
 /// Followers of a file system's ranks, which have no place without it.
-pub(crate) fn fail_followers(v: &View, osd: &mut osd::Draft<'_>, mds: &mut mds::Draft<'_>, fscid: i32) {
+pub(crate) fn fail_followers(v: &View, osd: &mut osd::Pending<'_>, mds: &mut mds::Pending<'_>, fscid: i32) {
     let gids: Vec<u64> = mds
         .peek()
         .filesystems
@@ -289,7 +289,7 @@ pub(crate) fn fail_followers(v: &View, osd: &mut osd::Draft<'_>, mds: &mut mds::
     }
 }
 
-fn rm(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn rm(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "fs_name")?;
     let Some(f) = d.mds.peek().fs_by_name(&name) else {
         // To be gone is what was asked for.
@@ -323,7 +323,7 @@ fn rm(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn reset(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn reset(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "fs_name")?;
     let Some(f) = d.mds.peek().fs_by_name(&name).cloned() else {
         return fail(Errno::ENOENT, format!("Filesystem not found: '{name}'"));
@@ -365,8 +365,8 @@ fn reset(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn ls(v: &View, a: &Ask) -> Answer {
-    let m = seen(v, a);
+fn ls(v: &View, a: &CommandRequest) -> Answer {
+    let m = visible_map(v, a);
     let pool = |id: i64| v.osd.map.pool_name(PoolId(id)).unwrap_or_default().to_owned();
     let all: Vec<&MdsMap> = m.filesystems.values().map(|f| &f.mds_map).collect();
     let out: Vec<Value> = all
@@ -390,15 +390,15 @@ fn ls(v: &View, a: &Ask) -> Answer {
     })
 }
 
-fn get(v: &View, a: &Ask) -> Answer {
+fn get(v: &View, a: &CommandRequest) -> Answer {
     let name = need(a, "fs_name")?;
-    match seen(v, a).fs_by_name(&name) {
+    match visible_map(v, a).fs_by_name(&name) {
         None => fail(Errno::ENOENT, format!("filesystem '{name}' not found")),
         Some(f) => render(a, &filesystem(f), || filesystem_text(f)),
     }
 }
 
-fn dump(v: &View, a: &Ask) -> Answer {
+fn dump(v: &View, a: &CommandRequest) -> Answer {
     let epoch =
         a.int("epoch").filter(|e| *e > 0).map_or(v.mds.map.epoch.0, |e| e.min(u32::MAX.into()) as u32);
     let Some(m) = v.mds.at(epoch) else { return fail(Errno::ENOENT, "") };
@@ -408,7 +408,7 @@ fn dump(v: &View, a: &Ask) -> Answer {
     Ok(o)
 }
 
-fn flag_set(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn flag_set(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "flag_name")?;
     if name != "enable_multiple" {
         return fail(Errno::EINVAL, format!("Unknown flag '{name}'"));
@@ -421,27 +421,27 @@ fn flag_set(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn feature_ls(_: &View, a: &Ask) -> Answer {
+fn feature_ls(_: &View, a: &CommandRequest) -> Answer {
     let all: Vec<(usize, &str)> =
         super::json::CLIENT_FEATURES.iter().enumerate().map(|(i, n)| (i, *n)).collect();
     let out: Vec<Value> = all.iter().map(|(i, n)| json!({"index": i, "name": n})).collect();
     render(a, &Value::Array(out), || all.iter().map(|(i, n)| format!("{i} {n}\n")).collect())
 }
 
-fn set_default(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn set_default(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let id = fs_arg(mds, a)?;
     mds.next().legacy_client_fscid = id;
     done("")
 }
 
-fn data_pool_arg(osd: &osd::Draft<'_>, a: &Ask) -> Result<PoolId, Fail> {
+fn data_pool_arg(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<PoolId, Fail> {
     let name = need(a, "pool")?;
     let by_id = || name.parse().ok().map(PoolId).filter(|id| osd.peek().pool(*id).is_some());
     let id = osd.peek().pool_by_name(&name).or_else(by_id);
     id.ok_or_else(|| (Errno::ENOENT, format!("pool '{name}' does not exist")))
 }
 
-fn add_data_pool(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn add_data_pool(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(&d.mds, a)?;
     let id = data_pool_arg(&d.osd, a)?;
     let name = a.text("fs_name");
@@ -457,7 +457,7 @@ fn add_data_pool(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done(format!("added data pool {id} to fsmap"))
 }
 
-fn rm_data_pool(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn rm_data_pool(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(&d.mds, a)?;
     let id = data_pool_arg(&d.osd, a)?;
     let pools = d.mds.peek().filesystems.get(&fscid).map(|f| f.mds_map.data_pools.clone());
@@ -474,7 +474,7 @@ fn rm_data_pool(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done(format!("removed data pool {id} from fsmap"))
 }
 
-fn compat_show(v: &View, a: &Ask) -> Answer {
+fn compat_show(v: &View, a: &CommandRequest) -> Answer {
     let name = need(a, "fs_name")?;
     let Some(f) = v.mds.map.fs_by_name(&name) else {
         return fail(Errno::ENOENT, format!("filesystem '{name}' not found"));

@@ -3,9 +3,9 @@
 use super::json;
 use crate::mds;
 use crate::mds::commands::fs::{fail_followers, fs_arg, parse_bool};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
-use command::{Answer, Ask, done, fail, need, text_outs};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
+use command::{Answer, CommandRequest, done, fail, need, text_outs};
 use types::Errno;
 use types::mdsmap::{FeatureBits, MdsMap, flag};
 
@@ -33,7 +33,7 @@ fn int(var: &str, v: &str) -> Result<i64, (Errno, String)> {
     v.trim().parse().map_err(|_| (Errno::EINVAL, format!("{var} requires an integer value")))
 }
 
-pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(&d.mds, a)?;
     let (name, var, val) = (a.text("fs_name"), need(a, "var")?, a.text("val"));
     if val.is_empty() && var != "balancer" {
@@ -118,7 +118,7 @@ fn set_state(m: &mut MdsMap, name: &str, var: &str, val: &str) -> Result<String,
     Ok(text)
 }
 
-fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &Ask) -> Result<String, (Errno, String)> {
+fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &CommandRequest) -> Result<String, (Errno, String)> {
     match var {
         "max_mds" => {
             let n: i64 = val
@@ -203,7 +203,7 @@ fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &Ask) -> Result<String, (E
     Ok(String::new())
 }
 
-pub(crate) fn required_client_features(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn required_client_features(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
     let (op, val) = (need(a, "subop")?, need(a, "val")?);
     let named = json::CLIENT_FEATURES.iter().position(|n| *n == val && *n != "reserved");
@@ -223,8 +223,8 @@ pub(crate) fn required_client_features(_: &View, mds: &mut mds::Draft<'_>, a: &A
     };
     let has = mds.peek().filesystems.get(&fscid).is_some_and(|f| f.mds_map.required_client_features.has(bit));
     if has == add {
-        let word = if add { "already set" } else { "already unset" };
-        return text_outs("", format!("feature '{name}' is {word}"));
+        let label = if add { "already set" } else { "already unset" };
+        return text_outs("", format!("feature '{name}' is {label}"));
     }
     if let Some(f) = mds.next().filesystems.get_mut(&fscid) {
         let bits = &mut f.mds_map.required_client_features;
@@ -241,7 +241,7 @@ pub(crate) fn required_client_features(_: &View, mds: &mut mds::Draft<'_>, a: &A
 const FEATURE_NAME_MAX: usize = 256;
 
 /// `fs compat FS add_incompat 15 text`: on-disk features of a file system without daemons.
-pub(crate) fn compat(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn compat(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
     let op = need(a, "subop")?;
     let n = command::need_int(a, "feature")?;

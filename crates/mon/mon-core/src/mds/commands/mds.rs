@@ -4,9 +4,9 @@ use crate::mds;
 use crate::mds::commands::json::{compat, compat_text, fsmap};
 use crate::mds::{erase, human};
 use crate::run::Run::{self, Across, Mds, Read};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
-use command::{Answer, Ask, as_json, done, fail, need, need_int, render, text_outs};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
+use command::{Answer, CommandRequest, as_json, done, fail, need, need_int, render, text_outs};
 use mgr_core::summary::files::summary;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,8 +68,8 @@ fn gid_of(m: &FsMap, who: &str) -> Result<u64, String> {
     }
 }
 
-fn stat(v: &View, a: &Ask) -> Answer {
-    let m = crate::mds::commands::fs::seen(v, a);
+fn stat(v: &View, a: &CommandRequest) -> Answer {
+    let m = crate::mds::commands::fs::visible_map(v, a);
     let out = json!({"fsmap": fsmap(&m), "mdsmap_first_committed": v.mds.first, "mdsmap_last_committed": m.epoch.0});
     render(a, &out, || match summary(&m) {
         s if s.is_empty() => s,
@@ -89,7 +89,7 @@ fn metadata_of(v: &View, gid: u64, name: bool) -> Option<Value> {
     Some(Value::Object(out))
 }
 
-fn metadata(v: &View, a: &Ask) -> Answer {
+fn metadata(v: &View, a: &CommandRequest) -> Answer {
     if let Some(who) = a.str("who") {
         return match gid_of(&v.mds.map, &who) {
             Err(text) => fail(Errno::EINVAL, text),
@@ -128,12 +128,12 @@ pub(crate) fn by_host(v: &View) -> BTreeMap<String, Vec<String>> {
     out
 }
 
-fn count_metadata(v: &View, a: &Ask) -> Answer {
+fn count_metadata(v: &View, a: &CommandRequest) -> Answer {
     let property = need(a, "property")?;
     as_json(a, &json!(count_by(v, &property)))
 }
 
-fn versions(v: &View, a: &Ask) -> Answer {
+fn versions(v: &View, a: &CommandRequest) -> Answer {
     as_json(a, &json!(count_by(v, "ceph_version")))
 }
 
@@ -141,7 +141,7 @@ fn gids(l: &BTreeSet<u64>) -> String {
     l.iter().map(u64::to_string).collect::<Vec<_>>().join(",")
 }
 
-fn ok_to_stop(v: &View, a: &Ask) -> Answer {
+fn ok_to_stop(v: &View, a: &CommandRequest) -> Answer {
     let ids = a.list("ids");
     if ids.is_empty() {
         return fail(Errno::EINVAL, "must specify mds id");
@@ -172,7 +172,7 @@ fn ok_to_stop(v: &View, a: &Ask) -> Answer {
     text_outs("", format!("should be safe to stop [{}]", ids.join(",")))
 }
 
-fn mds_fail(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn mds_fail(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let who = need(a, "role_or_gid")?;
     let gid = match gid_of(d.mds.peek(), &who) {
         Ok(g) => g,
@@ -189,7 +189,7 @@ fn mds_fail(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done(format!("failed mds gid {gid}"))
 }
 
-fn rm(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn rm(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let gid = need_int(a, "gid")?.max(0) as u64;
     let Some(i) = mds.peek().info(gid).cloned() else {
         return text_outs("", format!("mds gid {gid} does not exist"));
@@ -201,7 +201,7 @@ fn rm(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done(format!("removed mds gid {gid}"))
 }
 
-fn rmfailed(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn rmfailed(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     if !a.flag("yes_i_really_mean_it") {
         return fail(
             Errno::EPERM,
@@ -218,7 +218,7 @@ fn rmfailed(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done(format!("removed failed mds.{fscid}:{rank}"))
 }
 
-fn repaired(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn repaired(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let (fscid, rank) = parse_role(mds.peek(), &need(a, "role")?)?;
     let damaged = mds.peek().filesystems.get(&fscid).is_some_and(|f| f.mds_map.damaged.contains(&rank));
     if !damaged {
@@ -231,7 +231,7 @@ fn repaired(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done(format!("repaired: restoring rank {fscid}:{rank}"))
 }
 
-fn freeze(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn freeze(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let who = need(a, "role_or_gid")?;
     let on = crate::mds::commands::fs::parse_bool(&need(a, "val")?)?;
     let gid = gid_of(mds.peek(), &who).map_err(|text| (Errno::EINVAL, text))?;
@@ -241,7 +241,7 @@ fn freeze(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done(format!("{} mds.{gid}", if on { "freezing" } else { "unfreezing" }))
 }
 
-fn set_state(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+fn set_state(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let gid = need_int(a, "gid")?.max(0) as u64;
     let want = need_int(a, "state")? as i32;
     let Some(i) = mds.peek().info(gid) else { return text_outs("", "") };
@@ -258,7 +258,7 @@ fn set_state(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done(format!("set mds gid {gid} to state {want} {}", state::name(want)))
 }
 
-fn compat_show(v: &View, a: &Ask) -> Answer {
+fn compat_show(v: &View, a: &CommandRequest) -> Answer {
     let c = &v.mds.map.default_compat;
     render(a, &compat(c), || compat_text(c) + "\n")
 }

@@ -3,7 +3,7 @@
 use crate::mds;
 use crate::mds::commands::fs::fs_arg;
 use crate::state::View;
-use command::{Answer, Ask, done, fail, need, text_outs};
+use command::{Answer, CommandRequest, done, fail, need, text_outs};
 use types::Errno;
 use types::fsmap::MirrorPeer;
 
@@ -11,11 +11,11 @@ use types::fsmap::MirrorPeer;
 const PEERS_MAX: usize = 64;
 const TEXT_MAX: usize = 1024;
 
-fn mirrored(mds: &mds::Draft<'_>, fscid: i32) -> bool {
+fn mirrored(mds: &mds::Pending<'_>, fscid: i32) -> bool {
     mds.peek().filesystems.get(&fscid).is_some_and(|f| f.mirrored)
 }
 
-pub(crate) fn enable(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn enable(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
     if mirrored(mds, fscid) {
         return text_outs("", "");
@@ -26,7 +26,7 @@ pub(crate) fn enable(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-pub(crate) fn disable(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn disable(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
     if !mirrored(mds, fscid) {
         return text_outs("", "");
@@ -38,7 +38,7 @@ pub(crate) fn disable(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-pub(crate) fn peer_add(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn peer_add(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
     if !mirrored(mds, fscid) {
         return fail(Errno::EINVAL, format!("Mirroring not enabled for filesystem '{}'", a.text("fs_name")));
@@ -71,7 +71,7 @@ pub(crate) fn peer_add(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-pub(crate) fn peer_remove(_: &View, mds: &mut mds::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn peer_remove(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
     if !mirrored(mds, fscid) {
         return fail(Errno::EINVAL, format!("Mirroring not enabled for filesystem '{}'", a.text("fs_name")));

@@ -7,7 +7,7 @@ use crate::osd;
 use crate::run::Run::{self, Osd, Read};
 use crate::state::View;
 use command::print::{bare, fmt_g};
-use command::{Answer, Ask, done, fail, need, render, text_outs};
+use command::{Answer, CommandRequest, done, fail, need, render, text_outs};
 use core::net::{IpAddr, SocketAddr};
 use levels::StorageLevel;
 use serde_json::json;
@@ -40,7 +40,7 @@ fn parse_addr(text: &str) -> Option<EntityAddr> {
 }
 
 /// The entry that a command names. It holds for every protocol.
-fn parse_entry(a: &Ask) -> Result<EntityAddr, (Errno, String)> {
+fn parse_entry(a: &CommandRequest) -> Result<EntityAddr, (Errno, String)> {
     let invalid = |text| Err((Errno::EINVAL, text));
     if a.has("range") && a.text("range") != "range" {
         return invalid("Did you mean to specify \"osd blocklist range\"?".to_owned());
@@ -90,7 +90,7 @@ fn require_ranges(v: &View, map: &OsdMap) -> Result<(), (Errno, String)> {
     }
 }
 
-fn change(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn change(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let entry = parse_entry(a)?;
     match a.str("blocklistop").or_else(|| a.str("blacklistop")).as_deref() {
         Some("add") => add(v, osd, a, entry),
@@ -99,7 +99,7 @@ fn change(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     }
 }
 
-fn add(v: &View, osd: &mut osd::Draft<'_>, a: &Ask, entry: EntityAddr) -> Answer {
+fn add(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest, entry: EntityAddr) -> Answer {
     if entry.kind == AddrType::Cidr {
         require_ranges(v, osd.peek())?;
     }
@@ -112,7 +112,7 @@ fn add(v: &View, osd: &mut osd::Draft<'_>, a: &Ask, entry: EntityAddr) -> Answer
     done(format!("blocklisting {} until {until} ({} sec)", show(&entry), fmt_g(seconds, 6)))
 }
 
-fn remove(osd: &mut osd::Draft<'_>, entry: EntityAddr) -> Answer {
+fn remove(osd: &mut osd::Pending<'_>, entry: EntityAddr) -> Answer {
     // Releases up to 0.3 stored an address with the protocol that the command named.
     let is_it = |listed: &EntityAddr| (listed.sock, listed.nonce) == (entry.sock, entry.nonce);
     let map = osd.peek();
@@ -125,7 +125,7 @@ fn remove(osd: &mut osd::Draft<'_>, entry: EntityAddr) -> Answer {
 }
 
 /// As with stock, the JSON is two documents: the addresses, and then the ranges.
-fn list(v: &View, a: &Ask) -> Answer {
+fn list(v: &View, a: &CommandRequest) -> Answer {
     let part = |list: &Blocklist, key: &str| {
         let rows = list.iter().map(|(entry, until)| json!({key: bare(entry), "until": until.to_string()}));
         let lines = || list.iter().map(|(entry, until)| format!("{} {until}\n", show(entry))).collect();
@@ -138,7 +138,7 @@ fn list(v: &View, a: &Ask) -> Answer {
     Ok(output)
 }
 
-fn clear(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
+fn clear(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     let map = osd.next();
     (map.blocklist, map.range_blocklist) = Default::default();
     done(" removed all blocklist entries")

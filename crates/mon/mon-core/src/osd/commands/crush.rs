@@ -5,7 +5,7 @@ use crate::osd::STORED;
 use crate::run::Run::{self, Osd, Read};
 use crate::state::View;
 use command::print::fmt_g;
-use command::{Answer, Ask, Output, as_json, done, fail, need, need_float, render, text_outs};
+use command::{Answer, CommandRequest, Output, as_json, done, fail, need, need_float, render, text_outs};
 use crush::to_f32;
 use crush::{CrushError, CrushMap, Location, RuleMode, op};
 use serde_json::{Map, Value, json};
@@ -49,7 +49,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 
 /// Runs an edit on a copy of the map to come and keeps it when it succeeds.
 pub(crate) fn edit<T>(
-    osd: &mut osd::Draft<'_>,
+    osd: &mut osd::Pending<'_>,
     f: impl FnOnce(&mut CrushMap) -> Result<T, CrushError>,
 ) -> Result<T, (Errno, String)> {
     let mut c = (*osd.peek().crush).clone();
@@ -84,7 +84,7 @@ fn errno(e: &CrushError) -> Errno {
 }
 
 /// `host=a root=b` of `args`.
-fn location(a: &Ask) -> Result<Location, (Errno, String)> {
+fn location(a: &CommandRequest) -> Result<Location, (Errno, String)> {
     let mut loc = Location::new();
     for w in a.list("args") {
         let Some((k, v)) = w.split_once('=').filter(|(k, v)| !k.is_empty() && !v.is_empty()) else {
@@ -100,13 +100,13 @@ fn loc_text(loc: &Location) -> String {
     format!("{{{}}}", v.join(","))
 }
 
-fn getcrushmap(v: &View, _: &Ask) -> Answer {
+fn getcrushmap(v: &View, _: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let data = denc::to_bytes(&*m.crush, crate::osd::STORED).to_vec();
     Ok(Output { outs: m.crush_version.to_string(), data, ret: 0 })
 }
 
-fn setcrushmap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn setcrushmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let version = osd.peek().crush_version;
     if let Some(v) = a.int("prior_version")
         && v != i64::from(version)
@@ -197,7 +197,7 @@ fn tunables_json(c: &CrushMap) -> Value {
     })
 }
 
-fn dump(v: &View, a: &Ask) -> Answer {
+fn dump(v: &View, a: &CommandRequest) -> Answer {
     let c = &*v.osd.map.crush;
     let devices: Vec<Value> = c
         .name_map
@@ -232,13 +232,13 @@ fn dump(v: &View, a: &Ask) -> Answer {
     as_json(a, &out)
 }
 
-fn class_ls(v: &View, a: &Ask) -> Answer {
+fn class_ls(v: &View, a: &CommandRequest) -> Answer {
     let c = &v.osd.map.crush;
     let used: Vec<&String> = c.class_name.values().collect();
     as_json(a, &json!(used))
 }
 
-fn class_ls_osd(v: &View, a: &Ask) -> Answer {
+fn class_ls_osd(v: &View, a: &CommandRequest) -> Answer {
     let class = need(a, "class")?;
     let c = &v.osd.map.crush;
     let ids: Vec<i32> =
@@ -246,13 +246,13 @@ fn class_ls_osd(v: &View, a: &Ask) -> Answer {
     render(a, &json!(ids), || ids.iter().map(|i| format!("{i}\n")).collect())
 }
 
-fn rule_ls(v: &View, a: &Ask) -> Answer {
+fn rule_ls(v: &View, a: &CommandRequest) -> Answer {
     let c = &v.osd.map.crush;
     let names: Vec<&String> = c.rule_name_map.values().collect();
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn rule_dump(v: &View, a: &Ask) -> Answer {
+fn rule_dump(v: &View, a: &CommandRequest) -> Answer {
     let c = &*v.osd.map.crush;
     if let Some(n) = a.str("name") {
         return match c.rule_id(&n).and_then(|i| rule_json(c, i)) {
@@ -264,7 +264,7 @@ fn rule_dump(v: &View, a: &Ask) -> Answer {
     as_json(a, &Value::Array(all))
 }
 
-fn rule_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rule_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, root, kind) = (need(a, "name")?, need(a, "root")?, need(a, "type")?);
     if osd.peek().crush.rule_id(&name).is_some() {
         return text_outs("", format!("rule {name} already exists"));
@@ -285,7 +285,7 @@ fn rule_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn rule_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rule_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     let Some(id) = osd.peek().crush.rule_id(&name) else {
         return text_outs("", format!("rule {name} does not exist"));
@@ -297,7 +297,7 @@ fn rule_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn rule_rename(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rule_rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (s, d) = (need(a, "srcname")?, need(a, "dstname")?);
     let c = &osd.peek().crush;
     if c.rule_id(&s).is_none() && c.rule_id(&d).is_some() {
@@ -313,11 +313,11 @@ fn rule_rename(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn show_tunables(v: &View, a: &Ask) -> Answer {
+fn show_tunables(v: &View, a: &CommandRequest) -> Answer {
     as_json(a, &tunables_json(&v.osd.map.crush))
 }
 
-fn get_tunable(v: &View, a: &Ask) -> Answer {
+fn get_tunable(v: &View, a: &CommandRequest) -> Answer {
     let n = need(a, "tunable")?;
     let out = v.osd.map.crush.tunables.straw_calc_version;
     if n != "straw_calc_version" {
@@ -326,7 +326,7 @@ fn get_tunable(v: &View, a: &Ask) -> Answer {
     render(a, &json!({"straw_calc_version": out}), || format!("{out}\n"))
 }
 
-fn tunables(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn tunables(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let p = need(a, "profile")?;
     let mut c = (*osd.peek().crush).clone();
     if !c.set_tunables_profile(&p) {
@@ -336,7 +336,7 @@ fn tunables(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("adjusted tunables profile to {p}"))
 }
 
-fn weight_sets(v: &View, a: &Ask) -> Answer {
+fn weight_sets(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let names: Vec<String> = m
         .crush
@@ -353,7 +353,7 @@ fn weight_sets(v: &View, a: &Ask) -> Answer {
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn ls(v: &View, a: &Ask) -> Answer {
+fn ls(v: &View, a: &CommandRequest) -> Answer {
     let n = need(a, "node")?;
     let c = &v.osd.map.crush;
     let Some(id) = c.item_id(&n) else { return fail(Errno::ENOENT, format!("node '{n}' does not exist")) };
@@ -364,7 +364,7 @@ fn ls(v: &View, a: &Ask) -> Answer {
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn add_bucket(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn add_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, kind) = (need(a, "name")?, need(a, "type")?);
     if osd.peek().crush.item_id(&name).is_some() {
         return text_outs("", format!("bucket '{name}' already exists"));
@@ -383,7 +383,7 @@ fn add_bucket(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("added bucket {name} type {kind} to location {}", loc_text(&loc)))
 }
 
-fn rename_bucket(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rename_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (s, d) = (need(a, "srcname")?, need(a, "dstname")?);
     let c = &osd.peek().crush;
     if c.item_id(&s).is_none() {
@@ -402,7 +402,7 @@ fn rename_bucket(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("renamed bucket {s} into {d}"))
 }
 
-fn named(osd: &osd::Draft<'_>, a: &Ask) -> Result<(i32, String), (Errno, String)> {
+fn named(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<(i32, String), (Errno, String)> {
     let n = need(a, "name")?;
     osd.peek()
         .crush
@@ -411,7 +411,7 @@ fn named(osd: &osd::Draft<'_>, a: &Ask) -> Result<(i32, String), (Errno, String)
         .ok_or((Errno::ENOENT, format!("item {n} does not exist")))
 }
 
-fn move_item(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn move_item(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, name) = named(osd, a)?;
     let loc = location(a)?;
     if osd.peek().crush.is_at(id, &loc) {
@@ -431,7 +431,7 @@ fn move_item(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("moved item id {id} name '{name}' to location {} in crush map", loc_text(&loc)))
 }
 
-fn link(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn link(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, name) = named(osd, a)?;
     let loc = location(a)?;
     let c = &osd.peek().crush;
@@ -452,7 +452,7 @@ fn link(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("linked item id {id} name '{name}' to location {} in crush map", loc_text(&loc)))
 }
 
-fn swap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn swap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (s, d) = (need(a, "source")?, need(a, "dest")?);
     let c = &osd.peek().crush;
     let (Some(x), Some(y)) = (c.item_id(&s), c.item_id(&d)) else {
@@ -477,7 +477,7 @@ pub(crate) fn raw_weight(w: f64) -> Result<u32, (Errno, String)> {
     }
 }
 
-fn set_item(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set_item(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if !a.has("id") && !a.input.is_empty() {
         return setcrushmap(v, osd, a);
     }
@@ -513,7 +513,7 @@ fn set_item(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(what + " to crush map")
 }
 
-fn create_or_move(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn create_or_move(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let o = crate::osd::commands::map::osd_id(a, "id")?;
     let w = need_float(a, "weight")?;
     let loc = location(a)?;
@@ -543,7 +543,7 @@ fn create_or_move(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     ))
 }
 
-fn rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let n = need(a, "name")?;
     let c = &osd.peek().crush;
     let Some(id) = c.item_id(&n) else {
@@ -573,7 +573,7 @@ fn rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     }
 }
 
-fn reweight(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn reweight(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let n = need(a, "name")?;
     let w = need_float(a, "weight")?;
     let raw = raw_weight(w)?;
@@ -587,7 +587,7 @@ fn reweight(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("reweighted item id {id} name '{n}' to {} in crush map", fmt_g(w, 6)))
 }
 
-fn reweight_subtree(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn reweight_subtree(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let n = need(a, "name")?;
     let w = need_float(a, "weight")?;
     let raw = raw_weight(w)?;
@@ -601,7 +601,7 @@ fn reweight_subtree(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     ))
 }
 
-fn osd_list(m: &types::osdmap::OsdMap, a: &Ask) -> Result<Vec<i32>, (Errno, String)> {
+fn osd_list(m: &types::osdmap::OsdMap, a: &CommandRequest) -> Result<Vec<i32>, (Errno, String)> {
     let words = a.list("ids");
     if words.iter().any(|w| matches!(w.as_str(), "any" | "all" | "*")) {
         return Ok(m.osds().map(|o| o.0).collect());
@@ -622,28 +622,28 @@ fn join(ids: &[i32]) -> String {
 }
 
 /// The OSDs that `ids` name, and stock's words for those that it passes over.
-fn osds_or_words(osd: &osd::Draft<'_>, a: &Ask) -> (Vec<i32>, String) {
-    let (mut ids, mut words) = (Vec::new(), String::new());
+fn osds_or_warnings(osd: &osd::Pending<'_>, a: &CommandRequest) -> (Vec<i32>, String) {
+    let (mut ids, mut warnings) = (Vec::new(), String::new());
     for w in a.list("ids") {
         match w.strip_prefix("osd.").unwrap_or(&w).parse::<i32>() {
             _ if matches!(w.as_str(), "any" | "all" | "*") => {
                 return (osd.peek().osds().map(|o| o.0).collect(), String::new());
             }
             Ok(o) if osd.peek().exists(types::OsdId(o)) => ids.push(o),
-            Ok(o) => words += &format!("osd.{o} does not exist. "),
+            Ok(o) => warnings += &format!("osd.{o} does not exist. "),
             Err(_) => {
-                words += &format!(
+                warnings += &format!(
                     "Expected option value to be integer, got '{w}', unable to parse osd id:\"{w}\". "
                 );
             }
         }
     }
-    (ids, words)
+    (ids, warnings)
 }
 
-fn set_class(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let class = need(a, "class")?;
-    let (ids, mut text) = osds_or_words(osd, a);
+    let (ids, mut text) = osds_or_warnings(osd, a);
     let mut changed = Vec::new();
     for o in ids {
         match osd.peek().crush.device_class(o) {
@@ -668,8 +668,8 @@ fn set_class(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(text)
 }
 
-fn rm_class(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
-    let (ids, mut text) = osds_or_words(osd, a);
+fn rm_class(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
+    let (ids, mut text) = osds_or_warnings(osd, a);
     if text.contains("unable to parse") {
         return fail(Errno::EINVAL, text);
     }
@@ -686,7 +686,7 @@ fn rm_class(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(text)
 }
 
-fn get_class(v: &View, a: &Ask) -> Answer {
+fn get_class(v: &View, a: &CommandRequest) -> Answer {
     let ids = osd_list(&v.osd.map, a)?;
     let c = &v.osd.map.crush;
     let list: Vec<Map<String, Value>> = ids

@@ -5,7 +5,7 @@ use crate::osd;
 use crate::osd::commands::crush::{edit, raw_weight};
 use crate::run::Run::{self, Osd, Read};
 use crate::state::View;
-use command::{Answer, Ask, as_json, done, fail, need, need_int, render, text, text_outs};
+use command::{Answer, CommandRequest, as_json, done, fail, need, need_int, render, text, text_outs};
 use crush::{CrushMap, DEFAULT_CHOOSE_ARGS, RuleMode};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -31,7 +31,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd crush weight-set reweight-compat", Osd(ws_reweight)),
 ];
 
-fn set_tunable(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set_tunable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (name, value) = (need(a, "tunable")?, need_int(a, "value")?);
     if name != "straw_calc_version" {
         return fail(Errno::EINVAL, format!("unrecognized tunable '{name}'"));
@@ -46,7 +46,7 @@ fn set_tunable(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("adjusted tunable {name} to {value}"))
 }
 
-fn class_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn class_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let class = need(a, "class")?;
     if !crush::is_valid_name(&class) {
         return fail(Errno::EINVAL, format!("invalid class name '{class}'"));
@@ -58,7 +58,7 @@ fn class_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("created class {class} with id {id} to crush map"))
 }
 
-fn class_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn class_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let class = need(a, "class")?;
     let c = &osd.peek().crush;
     let Some(id) = c.class_id(&class) else { return text("") };
@@ -82,7 +82,7 @@ fn class_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("removed class {class} with id {id} from crush map"))
 }
 
-fn class_rename(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn class_rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (from, to) = (need(a, "srcname")?, need(a, "dstname")?);
     let c = &osd.peek().crush;
     match (c.class_id(&from), c.class_id(&to)) {
@@ -102,7 +102,7 @@ fn class_rename(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("rename class '{from}' to '{to}'"))
 }
 
-fn rules_by_class(v: &View, a: &Ask) -> Answer {
+fn rules_by_class(v: &View, a: &CommandRequest) -> Answer {
     let class = need(a, "class")?;
     let c = &v.osd.map.crush;
     let Some(id) = c.class_id(&class) else {
@@ -121,19 +121,19 @@ fn rules_by_class(v: &View, a: &Ask) -> Answer {
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn rule_erasure(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rule_erasure(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     if osd.peek().crush.rule_id(&name).is_some() {
         return text_outs("", format!("rule {name} already exists"));
     }
     let profile = a.str("profile").unwrap_or_else(|| "default".into());
-    let id = stage_erasure_rule(osd, &name, &profile)?;
+    let id = prepare_erasure_rule(osd, &name, &profile)?;
     done(format!("created rule {name} at {id}"))
 }
 
 /// Stages the rule that places the shards of a profile; its id.
-pub(super) fn stage_erasure_rule(
-    osd: &mut osd::Draft<'_>,
+pub(super) fn prepare_erasure_rule(
+    osd: &mut osd::Pending<'_>,
     name: &str,
     profile: &str,
 ) -> Result<i32, (Errno, String)> {
@@ -156,7 +156,7 @@ pub(super) fn stage_erasure_rule(
     })
 }
 
-fn unlink(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn unlink(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let n = need(a, "name")?;
     let c = &osd.peek().crush;
     let Some(id) = c.item_id(&n) else {
@@ -179,7 +179,7 @@ fn unlink(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("removed item id {id} name '{n}' from crush map"))
 }
 
-fn reweight_all(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
+fn reweight_all(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     edit(osd, |c| {
         c.reweight_all();
         Ok(())
@@ -187,7 +187,7 @@ fn reweight_all(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
     done("reweighted crush hierarchy")
 }
 
-fn straw2(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
+fn straw2(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     let mut c = (*osd.peek().crush).clone();
     if c.straw_to_straw2() > 0 {
         osd.next().crush = Arc::new(c);
@@ -224,13 +224,13 @@ pub(crate) fn weight_sets_json(c: &CrushMap) -> Map<String, Value> {
     out
 }
 
-fn ws_dump(v: &View, a: &Ask) -> Answer {
+fn ws_dump(v: &View, a: &CommandRequest) -> Answer {
     let out = Value::Object(weight_sets_json(&v.osd.map.crush));
     as_json(a, &out)
 }
 
 /// The key of the set that a command is about, and how to name it.
-fn key(osd: &osd::Draft<'_>, a: &Ask) -> Result<(i64, String), (Errno, String)> {
+fn key(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<(i64, String), (Errno, String)> {
     if a.prefix.ends_with("-compat") {
         return Ok((DEFAULT_CHOOSE_ARGS, String::new()));
     }
@@ -241,7 +241,7 @@ fn key(osd: &osd::Draft<'_>, a: &Ask) -> Result<(i64, String), (Errno, String)> 
     }
 }
 
-fn ws_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn ws_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (key, name) = key(osd, a)?;
     let positions = match a.text("mode").as_str() {
         "positional" => osd.peek().pool(types::PoolId(key)).map_or(1, |p| usize::from(p.size)),
@@ -259,7 +259,7 @@ fn ws_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn ws_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn ws_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (key, _) = key(osd, a)?;
     if !osd.peek().crush.choose_args.contains_key(&key) {
         return text("");
@@ -268,7 +268,7 @@ fn ws_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn ws_reweight(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn ws_reweight(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (key, pool) = key(osd, a)?;
     let c = &osd.peek().crush;
     let Some(positions) = c.weight_set_positions(key) else {

@@ -4,7 +4,7 @@
 use crate::osd;
 use crate::run::Run::{self, Osd, Read};
 use crate::state::View;
-use command::{Answer, Ask, done, fail, need, render, text_outs};
+use command::{Answer, CommandRequest, done, fail, need, render, text_outs};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,12 +78,12 @@ fn in_use(map: &OsdMap, name: &str) -> Option<String> {
         .then(|| format!("{} pool(s) are using the erasure code profile '{name}'", users.join(" ")))
 }
 
-fn ls(v: &View, a: &Ask) -> Answer {
+fn ls(v: &View, a: &CommandRequest) -> Answer {
     let names: Vec<&String> = v.osd.map.erasure_code_profiles.keys().collect();
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn get(v: &View, a: &Ask) -> Answer {
+fn get(v: &View, a: &CommandRequest) -> Answer {
     let n = need(a, "name")?;
     let Some(p) = v.osd.map.erasure_code_profiles.get(&n) else {
         return fail(Errno::ENOENT, format!("unknown erasure code profile '{n}'"));
@@ -196,7 +196,7 @@ fn show(p: &Profile) -> String {
     format!("{{{}}}", list.join(","))
 }
 
-fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     let mut words = a.list("profile");
     let mut force = a.flag("force");
@@ -253,7 +253,7 @@ fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     let m = osd.peek();
     if let Some(text) = in_use(m, &name) {

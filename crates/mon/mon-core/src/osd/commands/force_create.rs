@@ -3,7 +3,7 @@
 use crate::osd;
 use crate::run::Run::{self, Osd};
 use crate::state::View;
-use command::{Answer, Ask, done, fail, need};
+use command::{Answer, CommandRequest, done, fail, need};
 use types::pool::flag;
 use types::{Errno, PgId};
 
@@ -15,7 +15,7 @@ const ARE_YOU_SURE: &str = "This command will recreate a lost (as in data lost) 
     --yes-i-really-mean-it to proceed.";
 
 /// Orders the PG as a new pool would. A primary that has a copy keeps it.
-fn force_create(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn force_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let text = need(a, "pgid")?;
     let Ok(pg) = text.parse::<PgId>() else { return fail(Errno::EINVAL, format!("invalid pgid '{text}'")) };
     if !osd.peek().pg_exists(pg) {

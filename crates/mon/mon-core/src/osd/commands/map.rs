@@ -5,11 +5,11 @@ use crate::mon::commands::osd_versions_map;
 use crate::osd;
 use crate::osd::commands::dump::{map_json, map_text, osd_json, osd_line};
 use crate::run::Run::{self, Osd, Read, Report};
-use crate::sight::Sight;
 use crate::state::View;
+use crate::volatile::VolatileState;
 use command::print::{Align, TextTable, addrvec, fmt_g, osd_list};
 use command::{
-    Answer, Ask, Output, as_json, done, fail, need, need_float, need_int, render, text, text_outs,
+    Answer, CommandRequest, Output, as_json, done, fail, need, need_float, need_int, render, text, text_outs,
 };
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -46,13 +46,13 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd require-osd-release", Osd(require_release)),
 ];
 
-fn stat(v: &View, a: &Ask) -> Answer {
+fn stat(v: &View, a: &CommandRequest) -> Answer {
     let out = osd_summary_json(v);
     render(a, &out, || osd_summary(v, true, "").trim_end_matches('\n').to_owned() + "\n")
 }
 
 /// The map of `epoch`, or the newest.
-fn map_at(v: &View, a: &Ask) -> Result<OsdMap, (Errno, String)> {
+fn map_at(v: &View, a: &CommandRequest) -> Result<OsdMap, (Errno, String)> {
     match a.int("epoch") {
         None => Ok(v.osd.map.clone()),
         Some(e) => {
@@ -62,12 +62,12 @@ fn map_at(v: &View, a: &Ask) -> Result<OsdMap, (Errno, String)> {
     }
 }
 
-fn dump(v: &View, a: &Ask) -> Answer {
+fn dump(v: &View, a: &CommandRequest) -> Answer {
     let m = map_at(v, a)?;
     render(a, &map_json(&m), || map_text(&m))
 }
 
-fn info(v: &View, a: &Ask) -> Answer {
+fn info(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     if let Some(id) = a.int("id") {
         let o = OsdId(id as i32);
@@ -80,13 +80,13 @@ fn info(v: &View, a: &Ask) -> Answer {
     render(a, &Value::Array(out), || m.osds().map(|o| osd_line(m, o)).collect())
 }
 
-fn ls(v: &View, a: &Ask) -> Answer {
+fn ls(v: &View, a: &CommandRequest) -> Answer {
     let m = map_at(v, a)?;
     let ids: Vec<i32> = m.osds().map(|o| o.0).collect();
     render(a, &json!(ids), || ids.iter().map(|i| format!("{i}\n")).collect())
 }
 
-fn ls_tree(v: &View, a: &Ask) -> Answer {
+fn ls_tree(v: &View, a: &CommandRequest) -> Answer {
     let name = need(a, "name")?;
     let c = &v.osd.map.crush;
     let Some(id) = c.item_id(&name) else { return fail(Errno::ENOENT, format!("\"{name}\" does not exist")) };
@@ -95,14 +95,14 @@ fn ls_tree(v: &View, a: &Ask) -> Answer {
     render(a, &json!(ids), || ids.iter().map(|i| format!("{i}\n")).collect())
 }
 
-fn getmaxosd(v: &View, a: &Ask) -> Answer {
+fn getmaxosd(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     render(a, &json!({"epoch": m.epoch.0, "max_osd": m.max_osd}), || {
         format!("max_osd = {} in epoch {}\n", m.max_osd, m.epoch)
     })
 }
 
-fn setmaxosd(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn setmaxosd(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let n = need_int(a, "newmax")?;
     if n < 0 {
         return fail(Errno::EINVAL, "");
@@ -127,7 +127,7 @@ fn setmaxosd(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("set new max_osd = {n}"))
 }
 
-fn getmap(v: &View, a: &Ask) -> Answer {
+fn getmap(v: &View, a: &CommandRequest) -> Answer {
     let m = map_at(v, a)?;
     Ok(Output {
         outs: format!("got osdmap epoch {}", m.epoch),
@@ -136,11 +136,11 @@ fn getmap(v: &View, a: &Ask) -> Answer {
     })
 }
 
-fn versions(v: &View, a: &Ask) -> Answer {
+fn versions(v: &View, a: &CommandRequest) -> Answer {
     as_json(a, &json!(osd_versions_map(v)))
 }
 
-fn count_metadata(v: &View, a: &Ask) -> Answer {
+fn count_metadata(v: &View, a: &CommandRequest) -> Answer {
     let p = need(a, "property")?;
     let mut m: BTreeMap<String, u64> = BTreeMap::new();
     for o in v.osd.map.osds() {
@@ -149,13 +149,13 @@ fn count_metadata(v: &View, a: &Ask) -> Answer {
     as_json(a, &json!(m))
 }
 
-fn metadata(v: &View, a: &Ask) -> Answer {
+fn metadata(v: &View, a: &CommandRequest) -> Answer {
     let one = |o: OsdId| {
         let mut out = Map::new();
         out.insert("id".into(), o.0.into());
         // (A manager of stock's that is told another kind of "id" dies of it.)
-        let told = v.osd.metadata.get(&o.0.to_string()).into_iter().flatten();
-        out.extend(told.filter(|(k, _)| *k != "id").map(|(k, x)| (k.clone(), x.clone().into())));
+        let metadata = v.osd.metadata.get(&o.0.to_string()).into_iter().flatten();
+        out.extend(metadata.filter(|(k, _)| *k != "id").map(|(k, x)| (k.clone(), x.clone().into())));
         out
     };
     if a.has("id") {
@@ -170,13 +170,13 @@ fn metadata(v: &View, a: &Ask) -> Answer {
 }
 
 /// An OSD id given as number, text, or `osd.N`.
-pub(crate) fn osd_id(a: &Ask, name: &str) -> Result<OsdId, (Errno, String)> {
+pub(crate) fn osd_id(a: &CommandRequest, name: &str) -> Result<OsdId, (Errno, String)> {
     let t = need(a, name)?;
     let t = t.strip_prefix("osd.").unwrap_or(&t);
     t.parse().map(OsdId).map_err(|_| (Errno::EINVAL, format!("bad or missing field '{name}'")))
 }
 
-fn find(v: &View, a: &Ask) -> Answer {
+fn find(v: &View, a: &CommandRequest) -> Answer {
     let o = osd_id(a, "id")?;
     let m = &v.osd.map;
     if !m.exists(o) {
@@ -197,7 +197,7 @@ fn find(v: &View, a: &Ask) -> Answer {
     as_json(a, &out)
 }
 
-fn map(v: &View, a: &Ask) -> Answer {
+fn map(v: &View, a: &CommandRequest) -> Answer {
     let (pool, object) = (need(a, "pool")?, need(a, "object")?);
     let nspace = a.text("nspace");
     let m = &v.osd.map;
@@ -231,7 +231,7 @@ fn map(v: &View, a: &Ask) -> Answer {
     })
 }
 
-fn pg_map(v: &View, a: &Ask) -> Answer {
+fn pg_map(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let given = need(a, "pgid")?;
     let raw: PgId = given.parse().map_err(|()| (Errno::EINVAL, format!("invalid pgid '{given}'")))?;
@@ -250,7 +250,7 @@ fn pg_map(v: &View, a: &Ask) -> Answer {
     render(a, &out, || format!("osdmap e{} pg {raw} ({pg}) -> up {up} acting {acting}", m.epoch))
 }
 
-fn utilization(v: &View, a: &Ask) -> Answer {
+fn utilization(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let mut by: BTreeMap<OsdId, u64> = m.osds().filter(|o| m.is_in(*o)).map(|o| (o, 0)).collect();
     let mut total = 0u64;
@@ -291,7 +291,7 @@ fn utilization(v: &View, a: &Ask) -> Answer {
     })
 }
 
-fn numa(v: &View, a: &Ask) -> Answer {
+fn numa(v: &View, a: &CommandRequest) -> Answer {
     let (l, r) = (Align::Left, Align::Right);
     let mut t = TextTable::new();
     for (h, al) in [("OSD", r), ("HOST", l), ("NETWORK", r), ("STORAGE", r), ("AFFINITY", r), ("CPUS", l)] {
@@ -328,7 +328,7 @@ fn flag_bits(key: &str, setting: bool) -> Result<u32, (Errno, String)> {
     if !setting && f == flag::PGLOG_HARDLIMIT { Err(bad()) } else { Ok(f) }
 }
 
-fn set_flags(osd: &mut osd::Draft<'_>, bits: u32, on: bool) -> Answer {
+fn set_flags(osd: &mut osd::Pending<'_>, bits: u32, on: bool) -> Answer {
     let m = osd.next();
     if on {
         m.flags |= bits
@@ -338,22 +338,22 @@ fn set_flags(osd: &mut osd::Draft<'_>, bits: u32, on: bool) -> Answer {
     done(format!("{} is {}", flag::names(bits), if on { "set" } else { "unset" }))
 }
 
-fn set(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let bits = flag_bits(&need(a, "key")?, true)?;
     set_flags(osd, bits, true)
 }
-fn unset(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn unset(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let bits = flag_bits(&need(a, "key")?, false)?;
     set_flags(osd, bits, false)
 }
-fn pause(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
+fn pause(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     set_flags(osd, flag::PAUSERD | flag::PAUSEWR, true)
 }
-fn unpause(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
+fn unpause(_: &View, osd: &mut osd::Pending<'_>, _: &CommandRequest) -> Answer {
     set_flags(osd, flag::PAUSERD | flag::PAUSEWR, false)
 }
 
-fn set_ratio(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set_ratio(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let r = need_float(a, "ratio")?;
     if !(0.0..=100.0).contains(&r) {
         return fail(Errno::EINVAL, "bad or missing field 'ratio'");
@@ -367,7 +367,7 @@ fn set_ratio(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("{} {}", a.prefix, fmt_g(r, 6)))
 }
 
-fn set_compat(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set_compat(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let out = need(a, "version")?;
     let Some(r) = release::parse(&out) else {
         return fail(Errno::EINVAL, format!("version {out} is not recognized"));
@@ -386,11 +386,11 @@ fn set_compat(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
 }
 
 /// (In every format.)
-fn get_compat(v: &View, _: &Ask) -> Answer {
+fn get_compat(v: &View, _: &CommandRequest) -> Answer {
     text(release::name(v.osd.map.require_min_compat_client).to_owned() + "\n")
 }
 
-fn require_release(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn require_release(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let out = need(a, "release")?;
     let Some(r) = release::parse(&out) else {
         return fail(Errno::EINVAL, format!("unrecognized release {out}"));
@@ -406,7 +406,10 @@ fn require_release(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
 }
 
 /// Pool id and name of a pool that exists in the map to come.
-pub(crate) fn pool_arg(osd: &osd::Draft<'_>, a: &Ask) -> Result<(PoolId, String), (Errno, String)> {
+pub(crate) fn pool_arg(
+    osd: &osd::Pending<'_>,
+    a: &CommandRequest,
+) -> Result<(PoolId, String), (Errno, String)> {
     let n = need(a, "pool")?;
     match osd.peek().pool_by_name(&n) {
         Some(id) => Ok((id, n)),
@@ -414,8 +417,8 @@ pub(crate) fn pool_arg(osd: &osd::Draft<'_>, a: &Ask) -> Result<(PoolId, String)
     }
 }
 
-fn last_stat_seq(_: &View, sight: &Sight, a: &Ask) -> Answer {
+fn last_stat_seq(_: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     let o = OsdId(need_int(a, "id")? as i32);
-    let seq = sight.manager.pgmap.last_seq(o);
+    let seq = volatile.manager.pgmap.last_seq(o);
     render(a, &json!({"osd": o.0, "last_stat_seq": seq}), || format!("{seq}\n"))
 }

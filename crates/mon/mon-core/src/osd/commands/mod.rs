@@ -6,7 +6,7 @@ pub(crate) mod crush_edit;
 pub(crate) mod dump;
 pub(crate) mod ec;
 pub(crate) mod force_create;
-pub(crate) mod life;
+pub(crate) mod lifecycle;
 pub(crate) mod map;
 pub(crate) mod pool;
 mod pool_erasure;

@@ -8,10 +8,10 @@ use crate::osd::commands::pool_pg_num::{check_pgs_per_osd, require_resizing};
 use crate::osd::commands::pool_redundancy::{Redundancy, check_rule};
 use crate::osd::commands::pool_set::autoscale_mode;
 use crate::run::Run::{self, Across, Osd, Read, Report};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
 use command::print::{byte_u, si_u};
-use command::{Answer, Ask, as_json, done, fail, need, render, text_outs};
+use command::{Answer, CommandRequest, as_json, done, fail, need, render, text_outs};
 use crush::CrushMap;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -54,9 +54,9 @@ fn default_flags(v: &View) -> u64 {
 }
 
 /// Stages a pool; its id.
-pub(crate) fn stage_pool(
+pub(crate) fn prepare_new_pool(
     v: &View,
-    osd: &mut osd::Draft<'_>,
+    osd: &mut osd::Pending<'_>,
     name: &str,
     pg_num: u32,
     rule: u8,
@@ -94,7 +94,7 @@ pub(crate) fn stage_pool(
     id
 }
 
-fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn create(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "pool")?;
     if let Some(p) = osd.peek().pool_by_name(&name).and_then(|id| osd.peek().pool(id)) {
         if let Some(kind) = a.str("pool_type").filter(|k| (k == "erasure") != p.is_erasure()) {
@@ -155,7 +155,7 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
         (None, Redundancy::Erasure { profile, .. }) => pool_erasure::implicit_rule(osd, &name, profile)?,
     };
     check_rule(&osd.peek().crush, rule, redundancy.kind(), redundancy.size())?;
-    let id = stage_pool(v, osd, &name, pg_num as u32, rule as u8, redundancy);
+    let id = prepare_new_pool(v, osd, &name, pg_num as u32, rule as u8, redundancy);
     if let Some(p) = osd.pool_mut(id) {
         p.pg_autoscale_mode = mode.unwrap_or(p.pg_autoscale_mode);
         if a.flag("bulk") {
@@ -183,7 +183,7 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     ))
 }
 
-fn replicas(v: &View, a: &Ask) -> Result<Redundancy, (Errno, String)> {
+fn replicas(v: &View, a: &CommandRequest) -> Result<Redundancy, (Errno, String)> {
     let default_size = v.cfg.settings.num("osd_pool_default_size") as i64;
     if a.int("size").is_some_and(|size| size > 10) {
         return Err((Errno::EINVAL, "pool size must be between 1 and 10".to_owned()));
@@ -206,7 +206,7 @@ pub(crate) fn default_rule(v: &View, c: &CrushMap) -> Result<i32, (Errno, String
 }
 
 /// Why a pool may not be removed.
-pub(crate) fn deletable(v: &View, osd: &osd::Draft<'_>, id: PoolId) -> Result<(), String> {
+pub(crate) fn deletable(v: &View, osd: &osd::Pending<'_>, id: PoolId) -> Result<(), String> {
     if !v.cfg.settings.flag("mon_allow_pool_delete") {
         return Err("pool deletion is disabled; you must first set the mon_allow_pool_delete config option to true before you can destroy a pool".into());
     }
@@ -217,7 +217,7 @@ pub(crate) fn deletable(v: &View, osd: &osd::Draft<'_>, id: PoolId) -> Result<()
 }
 
 /// Stages a pool's removal.
-pub(crate) fn stage_delete(osd: &mut osd::Draft<'_>, id: PoolId) {
+pub(crate) fn prepare_remove_pool(osd: &mut osd::Pending<'_>, id: PoolId) {
     let m = osd.next();
     Arc::make_mut(&mut m.pools).remove(&id);
     Arc::make_mut(&mut m.pool_names).remove(&id);
@@ -227,7 +227,7 @@ pub(crate) fn stage_delete(osd: &mut osd::Draft<'_>, id: PoolId) {
     }
 }
 
-fn delete(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let name = need(a, "pool")?;
     let Some(id) = d.osd.peek().pool_by_name(&name) else {
         return text_outs("", format!("pool '{name}' does not exist"));
@@ -251,12 +251,12 @@ fn delete(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     if let Err(t) = deletable(v, &d.osd, id) {
         return fail(Errno::EPERM, t);
     }
-    stage_delete(&mut d.osd, id);
+    prepare_remove_pool(&mut d.osd, id);
     d.keys.remove(&mgr_core::autoscaler::unconfirmed_key(id));
     done(format!("pool '{name}' removed"))
 }
 
-fn rename(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (s, d) = (need(a, "srcpool")?, need(a, "destpool")?);
     let m = osd.peek();
     match (m.pool_by_name(&s), m.pool_by_name(&d)) {
@@ -272,7 +272,7 @@ fn rename(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     }
 }
 
-fn ls(v: &View, a: &Ask) -> Answer {
+fn ls(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let name = |id| m.pool_name(id).unwrap_or("");
     if a.text("detail") == "detail" {
@@ -285,14 +285,14 @@ fn ls(v: &View, a: &Ask) -> Answer {
     render(a, &json!(names), || names.iter().map(|n| format!("{n}\n")).collect())
 }
 
-fn lspools(v: &View, a: &Ask) -> Answer {
+fn lspools(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let out: Vec<Value> =
         m.pool_names.iter().map(|(id, n)| json!({"poolnum": id.0, "poolname": n})).collect();
     render(a, &Value::Array(out), || m.pool_names.iter().map(|(id, n)| format!("{id} {n}\n")).collect())
 }
 
-fn mksnap(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn mksnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let snap = need(a, "snap")?;
     let p = osd.peek().pool(id).cloned().unwrap_or_default();
@@ -302,12 +302,12 @@ fn mksnap(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     if p.snaps.values().any(|s| s.name == snap) {
         return text_outs("", format!("pool {pool} snap {snap} already exists"));
     }
-    stage_mksnap(v, osd, id, &snap);
+    prepare_mksnap(v, osd, id, &snap);
     done(format!("created pool {pool} snap {snap}"))
 }
 
 /// Stages a pool snapshot.
-pub(crate) fn stage_mksnap(v: &View, osd: &mut osd::Draft<'_>, id: PoolId, name: &str) {
+pub(crate) fn prepare_mksnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, name: &str) {
     let (now, epoch) = (v.now, v.osd.map.epoch.next());
     if let Some(p) = osd.pool_mut(id) {
         p.flags |= flag::POOL_SNAPS;
@@ -318,7 +318,7 @@ pub(crate) fn stage_mksnap(v: &View, osd: &mut osd::Draft<'_>, id: PoolId, name:
 }
 
 /// Stages the removal of a pool snapshot.
-pub(crate) fn stage_rmsnap(v: &View, osd: &mut osd::Draft<'_>, id: PoolId, snap: SnapId) {
+pub(crate) fn prepare_rmsnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, snap: SnapId) {
     let epoch = v.osd.map.epoch.next();
     if let Some(p) = osd.pool_mut(id) {
         p.snaps.remove(&snap);
@@ -328,7 +328,7 @@ pub(crate) fn stage_rmsnap(v: &View, osd: &mut osd::Draft<'_>, id: PoolId, snap:
     Arc::make_mut(&mut osd.next().new_removed_snaps).entry(id).or_default().insert(snap.0);
 }
 
-fn rmsnap(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rmsnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let snap = need(a, "snap")?;
     let p = osd.peek().pool(id).cloned().unwrap_or_default();
@@ -338,21 +338,21 @@ fn rmsnap(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     let Some(s) = p.snaps.values().find(|s| s.name == snap).map(|s| s.snap) else {
         return text_outs("", format!("pool {pool} snap {snap} does not exist"));
     };
-    stage_rmsnap(v, osd, id, s);
+    prepare_rmsnap(v, osd, id, s);
     done(format!("removed pool {pool} snap {snap}"))
 }
 
-fn df(v: &View, sight: &Sight, a: &Ask) -> Answer {
-    mgr_core::space::df(&sight.manager.pgmap, &v.osd.map, a)
+fn df(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
+    mgr_core::space::df(&volatile.manager.pgmap, &v.osd.map, a)
 }
 
-fn get_quota(v: &View, sight: &Sight, a: &Ask) -> Answer {
+fn get_quota(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer {
     let n = need(a, "pool")?;
     let Some(id) = v.osd.map.pool_by_name(&n) else {
         return fail(Errno::ENOENT, format!("unrecognized pool '{n}'"));
     };
     let p = v.osd.map.pool(id).cloned().unwrap_or_default();
-    let s = sight.manager.pgmap.pool_sum(id);
+    let s = volatile.manager.pgmap.pool_sum(id);
     let out = json!({
         "pool_name": n, "pool_id": id.0, "quota_max_objects": p.quota_max_objects, "current_num_objects": s.num_objects,
         "quota_max_bytes": p.quota_max_bytes, "current_num_bytes": s.num_bytes,
@@ -370,7 +370,7 @@ fn get_quota(v: &View, sight: &Sight, a: &Ask) -> Answer {
     })
 }
 
-fn set_quota(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn set_quota(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let field = need(a, "field")?;
     let val = a.text("val");
@@ -399,7 +399,7 @@ const APP_MAX: usize = 128;
 const APPS_MAX: usize = 4;
 const KEYS_MAX: usize = 64;
 
-fn app_enable(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn app_enable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let app = need(a, "app")?;
     let sure = a.flag("yes_i_really_mean_it") || a.flag("force");
@@ -433,11 +433,11 @@ fn app_enable(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("enabled application '{app}' on pool '{pool}'"))
 }
 
-fn enabled(osd: &osd::Draft<'_>, id: PoolId, app: &str) -> bool {
+fn enabled(osd: &osd::Pending<'_>, id: PoolId, app: &str) -> bool {
     osd.peek().pool(id).is_some_and(|p| p.application_metadata.contains_key(app))
 }
 
-fn app_disable(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn app_disable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let app = need(a, "app")?;
     if !(a.flag("yes_i_really_mean_it") || a.flag("force")) {
@@ -456,7 +456,7 @@ fn app_disable(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("disable application '{app}' on pool '{pool}'"))
 }
 
-fn app_set(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn app_set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let (app, key, value) = (need(a, "app")?, need(a, "key")?, a.text("value"));
     if !enabled(osd, id, &app) {
@@ -478,7 +478,7 @@ fn app_set(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("set application '{app}' key '{key}' to '{value}' on pool '{pool}'"))
 }
 
-fn app_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn app_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
     let (app, key) = (need(a, "app")?, need(a, "key")?);
     if !enabled(osd, id, &app) {
@@ -495,7 +495,7 @@ fn app_rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("removed application '{app}' key '{key}' on pool '{pool}'"))
 }
 
-fn app_get(v: &View, a: &Ask) -> Answer {
+fn app_get(v: &View, a: &CommandRequest) -> Answer {
     let m = &v.osd.map;
     let Some(n) = a.str("pool") else {
         let all: serde_json::Map<String, Value> = m

@@ -1,11 +1,11 @@
 //! What `osd pool create` and `osd pool set` do for erasure coded pools.
 
-use super::crush_edit::stage_erasure_rule;
+use super::crush_edit::prepare_erasure_rule;
 use super::ec::{chunk_size, profile_named, stripe_unit};
 use super::pool_redundancy::Redundancy;
 use crate::osd;
 use crate::state::View;
-use command::Ask;
+use command::CommandRequest;
 use levels::StorageLevel;
 use mgr_core::{shards, upmaps};
 use types::osdmap::OsdMap;
@@ -19,7 +19,7 @@ const CHUNK_MAX: u64 = 4 << 20;
 const SAMPLED_PGS: u32 = 32;
 
 /// The redundancy of a new pool, by the profile that the command names.
-pub(super) fn redundancy(v: &View, map: &OsdMap, a: &Ask) -> Checked<Redundancy> {
+pub(super) fn redundancy(v: &View, map: &OsdMap, a: &CommandRequest) -> Checked<Redundancy> {
     if v.mon.level < StorageLevel::V3 {
         let text = format!(
             "an erasure coded pool needs format level {}: finalize the upgrade first, with \
@@ -46,11 +46,11 @@ pub(super) fn redundancy(v: &View, map: &OsdMap, a: &Ask) -> Checked<Redundancy>
 
 /// The rule of a new pool that names none. It is made unless it exists, and named after the pool; the pools
 /// of the default profile share one.
-pub(super) fn implicit_rule(osd: &mut osd::Draft<'_>, pool: &str, profile: &str) -> Checked<i32> {
+pub(super) fn implicit_rule(osd: &mut osd::Pending<'_>, pool: &str, profile: &str) -> Checked<i32> {
     let name = if profile == "default" { "erasure-code" } else { pool };
     match osd.peek().crush.rule_id(name) {
         Some(rule) => Ok(rule),
-        None => stage_erasure_rule(osd, name, profile),
+        None => prepare_erasure_rule(osd, name, profile),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::pool_set;
 use crate::state::View;
 use command::print::fmt_g;
-use command::{Answer, Ask, Format, as_json, fail, need};
+use command::{Answer, CommandRequest, Format, as_json, fail, need};
 use serde_json::{Map, Value, json};
 use types::Errno;
 use types::pool::{PgPool, PoolOpt, autoscale, flag, opt};
@@ -109,7 +109,7 @@ const ALL: [&str; 18] = [
     "bulk",
 ];
 
-pub(crate) fn get(v: &View, a: &Ask) -> Answer {
+pub(crate) fn get(v: &View, a: &CommandRequest) -> Answer {
     let n = need(a, "pool")?;
     let var = need(a, "var")?;
     let Some(id) = v.osd.map.pool_by_name(&n) else {

@@ -26,7 +26,7 @@ pub(super) fn require_resizing(v: &View, what: &str) -> Checked<()> {
 /// Checks `mon_max_pg_per_osd` for a new pool (`None`), or for a pool that is to have `pg_num` PGs.
 pub(super) fn check_pgs_per_osd(
     v: &View,
-    osd: &osd::Draft<'_>,
+    osd: &osd::Pending<'_>,
     pool: Option<PoolId>,
     pg_num: u32,
     size: u8,
@@ -52,7 +52,7 @@ pub(super) fn check_pgs_per_osd(
 /// Sets `pg_num`, `pgp_num`, `pg_num_actual` or `pgp_num_actual` of the pool `id`, which is `pool` now.
 pub(super) fn set(
     v: &View,
-    osd: &mut osd::Draft<'_>,
+    osd: &mut osd::Pending<'_>,
     id: PoolId,
     pool: &PgPool,
     var: &str,
@@ -102,7 +102,7 @@ fn pgp_num_in_range(n: i64, limit_name: &str, limit: u32) -> Checked<u32> {
     within.ok_or_else(|| (Errno::EINVAL, format!("specified pgp_num {n} > {limit_name} {limit}")))
 }
 
-fn set_target(v: &View, osd: &osd::Draft<'_>, id: PoolId, pool: &mut PgPool, n: u32) -> Checked<()> {
+fn set_target(v: &View, osd: &osd::Pending<'_>, id: PoolId, pool: &mut PgPool, n: u32) -> Checked<()> {
     if n == pool.pg_num_target {
         return Ok(());
     }
@@ -129,7 +129,7 @@ fn set_target(v: &View, osd: &osd::Draft<'_>, id: PoolId, pool: &mut PgPool, n: 
 }
 
 /// Splits at once, or announces the merge of the last PG.
-fn set_actual(v: &View, osd: &osd::Draft<'_>, id: PoolId, pool: &mut PgPool, n: u32) -> Checked<()> {
+fn set_actual(v: &View, osd: &osd::Pending<'_>, id: PoolId, pool: &mut PgPool, n: u32) -> Checked<()> {
     if n == pool.pg_num || n == pool.pg_num_pending {
         return Ok(());
     }

@@ -5,9 +5,9 @@ use crate::osd::commands::pool_erasure::placement_warning;
 use crate::osd::commands::pool_get::{flag_of, opt_of};
 use crate::osd::commands::pool_pg_num::{self, require_resizing};
 use crate::osd::commands::pool_redundancy::check_rule;
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
-use command::{Answer, Ask, done, fail, need};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
+use command::{Answer, CommandRequest, done, fail, need};
 use mgr_core::autoscaler::unconfirmed_key;
 use mgr_core::shards;
 use types::Errno;
@@ -96,8 +96,8 @@ fn switch(val: &str) -> Result<bool, (Errno, String)> {
     }
 }
 
-pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
-    let Drafts { osd, keys, .. } = d;
+pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
+    let PendingState { osd, keys, .. } = d;
     let (id, _) = pool_arg(osd, a)?;
     let var = need(a, "var")?;
     let val = a.text("val");

@@ -5,9 +5,9 @@
 use crate::osd;
 use crate::osd::commands::map::pool_arg;
 use crate::run::Run::{self, Across, Osd, Read};
-use crate::sight::Sight;
-use crate::state::{Drafts, View};
-use command::{Answer, Ask, done, fail, need};
+use crate::state::{PendingState, View};
+use crate::volatile::VolatileState;
+use command::{Answer, CommandRequest, done, fail, need};
 use types::pool::{PgPool, PoolType};
 use types::{Errno, PoolId};
 
@@ -24,7 +24,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 
 type Pool = (PoolId, String, PgPool);
 
-fn pools(osd: &osd::Draft<'_>, a: &Ask) -> Result<(Pool, Pool), (Errno, String)> {
+fn pools(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<(Pool, Pool), (Errno, String)> {
     let (base, base_name) = pool_arg(osd, a)?;
     let tier_name = need(a, "tierpool")?;
     let m = osd.peek();
@@ -35,11 +35,11 @@ fn pools(osd: &osd::Draft<'_>, a: &Ask) -> Result<(Pool, Pool), (Errno, String)>
     Ok(((base, base_name, get(base)), (tier, tier_name, get(tier))))
 }
 
-fn name_of(osd: &osd::Draft<'_>, id: i64) -> String {
+fn name_of(osd: &osd::Pending<'_>, id: i64) -> String {
     osd.peek().pool_name(PoolId(id)).unwrap_or_default().to_owned()
 }
 
-fn add(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+fn add(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let ((base, base_name, b), (tier, tier_name, t)) = pools(&d.osd, a)?;
     let yes = format!("pool '{tier_name}' is now (or already was) a tier of '{base_name}'");
     let many = "multiple tiers are not yet supported.";
@@ -66,7 +66,7 @@ fn add(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
         return fail(Errno::EBUSY, format!("pool '{tier_name}' is in use by CephFS"));
     }
     let forced = a.text("force_nonempty") == "--force-nonempty";
-    if sight.manager.pgmap.pool_sum(tier).num_objects != 0 && !forced {
+    if volatile.manager.pgmap.pool_sum(tier).num_objects != 0 && !forced {
         return fail(
             Errno::ENOTEMPTY,
             format!("tier pool '{tier_name}' is not empty; --force-nonempty to force"),
@@ -94,7 +94,7 @@ fn add(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     done(yes)
 }
 
-fn rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let ((base, base_name, b), (tier, tier_name, t)) = pools(osd, a)?;
     if b.tiers.contains(&(tier.0 as u64)) || t.tier_of == base.0 {
         if let Some(p) = osd.pool_mut(base) {
@@ -109,7 +109,7 @@ fn rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("pool '{tier_name}' is now (or already was) not a tier of '{base_name}'"))
 }
 
-fn rm_overlay(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rm_overlay(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, name) = pool_arg(osd, a)?;
     let set = osd.peek().pool(id).is_some_and(|p| p.read_tier >= 0 || p.write_tier >= 0);
     if set {
@@ -118,11 +118,11 @@ fn rm_overlay(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("there is now (or already was) no overlay for '{name}'"))
 }
 
-fn absent(_: &View, a: &Ask) -> Answer {
+fn absent(_: &View, a: &CommandRequest) -> Answer {
     unsupported(a)
 }
 
-fn unsupported(a: &Ask) -> Answer {
+fn unsupported(a: &CommandRequest) -> Answer {
     fail(
         Errno::EOPNOTSUPP,
         format!("'{}': cache tiers are not supported, OSDs neither promote nor flush", a.prefix),
@@ -130,7 +130,7 @@ fn unsupported(a: &Ask) -> Answer {
 }
 
 /// Why a pool that is a tier, or has tiers, cannot be removed.
-pub(crate) fn in_use(osd: &osd::Draft<'_>, id: PoolId, name: &str) -> Result<(), String> {
+pub(crate) fn in_use(osd: &osd::Pending<'_>, id: PoolId, name: &str) -> Result<(), String> {
     let m = osd.peek();
     match m.pool(id) {
         Some(p) if p.is_tier() => Err(format!("pool '{name}' is a tier of '{}'", name_of(osd, p.tier_of))),

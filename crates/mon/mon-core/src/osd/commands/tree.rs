@@ -3,7 +3,7 @@
 use crate::run::Run::{self, Read};
 use crate::state::View;
 use command::print::{Align, TextTable};
-use command::{Answer, Ask, fail, render};
+use command::{Answer, CommandRequest, fail, render};
 use crush::CrushMap;
 use crush::to_f32;
 use mgr_core::hierarchy::{Node, node_json, show_name, strays, walk, weightf};
@@ -72,7 +72,7 @@ fn osd_fields(m: &OsdMap, o: OsdId, j: &mut Map<String, Value>) {
     j.insert("primary_affinity".into(), json!(f64::from(m.primary_affinity(o)) / 65536.0));
 }
 
-fn tree(v: &View, a: &Ask) -> Answer {
+fn tree(v: &View, a: &CommandRequest) -> Answer {
     let old;
     let m = match a.int("epoch") {
         Some(e) => match u32::try_from(e).ok().and_then(|e| v.osd.full_at(e)) {
@@ -177,7 +177,7 @@ fn set_weights(c: &CrushMap, args: &crush::ChooseArgs, id: i32) -> Vec<f64> {
     sets.iter().filter_map(|s| s.get(at)).map(|w| f64::from(to_f32(*w))).collect()
 }
 
-fn crush_tree(v: &View, a: &Ask) -> Answer {
+fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
     let c = &*v.osd.map.crush;
     let sets: Vec<(String, &crush::ChooseArgs)> = c
         .choose_args

@@ -4,7 +4,7 @@
 use crate::osd;
 use crate::run::Run::{self, Osd};
 use crate::state::View;
-use command::{Answer, Ask, done, fail, need};
+use command::{Answer, CommandRequest, done, fail, need};
 use std::sync::Arc;
 use types::osdmap::release;
 use types::{Errno, OsdId, PgId};
@@ -20,7 +20,7 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 ];
 
 /// The PG that a command names, which must exist.
-pub(crate) fn pg_arg(osd: &osd::Draft<'_>, a: &Ask) -> Result<PgId, (Errno, String)> {
+pub(crate) fn pg_arg(osd: &osd::Pending<'_>, a: &CommandRequest) -> Result<PgId, (Errno, String)> {
     let t = need(a, "pgid")?;
     let pg: PgId = t.parse().map_err(|_| (Errno::EINVAL, format!("invalid pgid '{t}'")))?;
     if osd.peek().pg_exists(pg) {
@@ -30,7 +30,7 @@ pub(crate) fn pg_arg(osd: &osd::Draft<'_>, a: &Ask) -> Result<PgId, (Errno, Stri
 }
 
 /// OSDs of `id`: numbers or `osd.N`.
-fn ids(a: &Ask) -> Result<Vec<OsdId>, (Errno, String)> {
+fn ids(a: &CommandRequest) -> Result<Vec<OsdId>, (Errno, String)> {
     let one = |w: &String| {
         let n = w.strip_prefix("osd.").unwrap_or(w);
         n.parse().map(OsdId).map_err(|_| (Errno::EINVAL, format!("unable to parse osd id '{w}'")))
@@ -38,14 +38,14 @@ fn ids(a: &Ask) -> Result<Vec<OsdId>, (Errno, String)> {
     a.list("id").iter().map(one).collect()
 }
 
-fn exists(osd: &osd::Draft<'_>, o: OsdId) -> Result<(), (Errno, String)> {
+fn exists(osd: &osd::Pending<'_>, o: OsdId) -> Result<(), (Errno, String)> {
     if osd.peek().exists(o) {
         return Ok(());
     }
     Err((Errno::ENOENT, format!("osd.{o} does not exist")))
 }
 
-fn count(osd: &osd::Draft<'_>, pg: PgId, n: usize) -> Result<(), (Errno, String)> {
+fn count(osd: &osd::Pending<'_>, pg: PgId, n: usize) -> Result<(), (Errno, String)> {
     let p = osd.peek().pool(pg.pool).cloned().unwrap_or_default();
     let (min, max) = (usize::from(p.min_size), usize::from(p.size));
     if p.is_erasure() && n != max {
@@ -61,7 +61,7 @@ fn count(osd: &osd::Draft<'_>, pg: PgId, n: usize) -> Result<(), (Errno, String)
     Ok(())
 }
 
-fn pg_temp(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn pg_temp(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let pg = pg_arg(osd, a)?;
     let osds = ids(a)?;
     if osds.is_empty() {
@@ -76,7 +76,7 @@ fn pg_temp(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(format!("set {pg} pg_temp mapping to {text}"))
 }
 
-fn primary_temp(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn primary_temp(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let pg = pg_arg(osd, a)?;
     let t = need(a, "id")?;
     let o = t.strip_prefix("osd.").unwrap_or(&t).parse().map(OsdId);
@@ -92,7 +92,7 @@ fn primary_temp(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
 
 /// Makes a PG peer anew: for a while another set of OSDs acts, until its primary asks for the right one
 /// again.
-fn repeer(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn repeer(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let pg = pg_arg(osd, a).map_err(|(e, text)| match e {
         Errno::ENOENT => (e, format!("pg '{}' does not exist", a.text("pgid"))),
         _ => (e, text),
@@ -119,7 +119,7 @@ fn repeer(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
 }
 
 /// Upmaps are for clients that know them.
-fn compatible(osd: &osd::Draft<'_>) -> Result<(), (Errno, String)> {
+fn compatible(osd: &osd::Pending<'_>) -> Result<(), (Errno, String)> {
     let have = osd.peek().require_min_compat_client;
     let luminous = release::parse("luminous").unwrap_or(u8::MAX);
     if have >= luminous {
@@ -133,7 +133,7 @@ fn compatible(osd: &osd::Draft<'_>) -> Result<(), (Errno, String)> {
     Err((Errno::EPERM, text))
 }
 
-fn upmap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn upmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     compatible(osd)?;
     let pg = pg_arg(osd, a)?;
     let osds = ids(a)?;
@@ -160,14 +160,14 @@ fn upmap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(text)
 }
 
-fn rm_upmap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rm_upmap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     compatible(osd)?;
     let pg = pg_arg(osd, a)?;
     Arc::make_mut(&mut osd.next().pg_upmap).remove(&pg);
     done(format!("clear {pg} pg_upmap mapping"))
 }
 
-fn upmap_items(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn upmap_items(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     compatible(osd)?;
     let pg = pg_arg(osd, a)?;
     let osds = ids(a)?;
@@ -204,7 +204,7 @@ fn upmap_items(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     done(text)
 }
 
-fn rm_upmap_items(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+fn rm_upmap_items(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     compatible(osd)?;
     let pg = pg_arg(osd, a)?;
     Arc::make_mut(&mut osd.next().pg_upmap_items).remove(&pg);

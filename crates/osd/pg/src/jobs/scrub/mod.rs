@@ -12,6 +12,7 @@
 mod compare;
 mod config;
 mod events;
+mod findings;
 pub mod messages;
 mod repair;
 mod result;
@@ -20,7 +21,6 @@ mod scan;
 mod schedule;
 mod shared;
 mod state;
-mod tally;
 
 pub use config::{ScrubConfig, ScrubPolicy};
 pub use schedule::{DueScrub, ScrubEvent, ScrubKind};

@@ -1,8 +1,8 @@
 //! Repairs: a bad copy counts as missing, and recovery replaces it. Those after reads are counted here too.
 
 use super::compare::Verdict;
+use super::findings::Repair;
 use super::messages::ScrubDamaged;
-use super::tally::Repair;
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
 use crate::log::LogEntry;

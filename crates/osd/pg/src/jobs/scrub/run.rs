@@ -6,11 +6,11 @@
 //! A repaired family gets another round too, which proves the repair.
 
 use super::compare;
+use super::findings::{Repair, ScrubFindings};
 use super::messages::{ScrubGrant, ScrubMap, ScrubObject, ScrubRelease, ScrubReserve, ScrubScan};
 use super::scan::Scanner;
 use super::schedule::{DueScrub, ScrubKind};
 use super::state::{Chunk, Phase, Round, Run};
-use super::tally::{Repair, Tally};
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
 use crate::map::Member;
@@ -61,7 +61,7 @@ impl Pg {
         let Some(run) = &mut self.scrub.run else { return };
         let head = oid.head();
         if run.is_judged(&head) {
-            run.tally.counters.add(delta);
+            run.findings.counters.add(delta);
         } else if let Phase::Scanning(round) = &mut run.phase
             && round.scan.covers(&head)
             && !planted!(self.cfg, ScrubIgnoresWrites)
@@ -77,20 +77,20 @@ impl Pg {
         self.scrub.run = Some(Box::new(Run {
             kind,
             reserve: ScrubReserve { id: self.scrub.next_id(), deep: kind.is_deep(), requested },
-            phase: Phase::Reserving { lacking: self.acting().collect(), asked: false },
+            phase: Phase::Reserving { lacking: self.acting().collect(), requested: false },
             after: HObject { pool: self.pgid.pg.pool, ..HObject::MIN },
             chunk: None,
             contended: false,
-            tally: Tally::new(self.pgid, kind, requested, &ctx.scrubs.config),
+            findings: ScrubFindings::new(self.pgid, kind, requested, &ctx.scrubs.config),
         }));
     }
     pub(super) fn on_scrub_grant(&mut self, ctx: &mut PgCtx<'_>, from: Member, grant: &ScrubGrant) {
         let Some(run) = self.scrub.run.as_mut().filter(|run| run.reserve.id == grant.id) else { return };
-        let Phase::Reserving { lacking, asked } = &mut run.phase else { return };
+        let Phase::Reserving { lacking, requested } = &mut run.phase else { return };
         if !grant.granted {
             self.stop_scrub(ctx, &format!("osd.{from} takes no scrub now"));
         } else if lacking.remove(&from) {
-            *asked = false;
+            *requested = false;
         }
     }
     pub(super) fn on_scrub_map(&mut self, from: Member, map: ScrubMap) {
@@ -119,7 +119,7 @@ impl Pg {
                 Progress::Finished => {
                     let Some(run) = self.end_run(ctx) else { return };
                     let kind = run.kind;
-                    self.record_scrub(ctx, run.tally);
+                    self.record_scrub(ctx, run.findings);
                     if kind == ScrubKind::Repair {
                         self.mark_all_gaps_missing(ctx);
                     }
@@ -134,7 +134,7 @@ impl Pg {
     fn advance_scrub(&mut self, ctx: &mut PgCtx<'_>, run: &mut Run) -> Progress {
         run.phase = match &mut run.phase {
             Phase::Sleeping { .. } if run.after.max => return Progress::Finished,
-            Phase::Reserving { lacking, asked } => match lacking.first().copied() {
+            Phase::Reserving { lacking, requested } => match lacking.first().copied() {
                 Some(peer) if peer == self.whoami => {
                     if !acquire_slot(ctx, self.pgid, &run.reserve) {
                         return Progress::Waits;
@@ -143,7 +143,7 @@ impl Pg {
                     return Progress::Continues;
                 }
                 Some(peer) => {
-                    if !std::mem::replace(asked, true) {
+                    if !std::mem::replace(requested, true) {
                         self.send(ctx, peer, PgMsg::ScrubReserve(run.reserve.clone()));
                     }
                     return Progress::Waits;
@@ -257,7 +257,7 @@ impl Pg {
         let mut repairs = Vec::new();
         for family in verdicts.chunk_by(|a, b| a.oid.head() == b.oid.head()) {
             self.note_gaps(ctx, family);
-            repairs.extend(run.tally.add_family(ctx, family));
+            repairs.extend(run.findings.add_family(ctx, family));
         }
 
         let pending = chunk.pending.get_or_insert_default();

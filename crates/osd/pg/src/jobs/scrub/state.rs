@@ -1,9 +1,9 @@
 //! [`Scrub`]: a PG's state of scrubs and repairs, as a primary and as a member.
 
+use super::findings::{Repair, ScrubFindings};
 use super::messages::{ScrubMap, ScrubRecord, ScrubReserve, ScrubScan};
 use super::scan::Scanner;
 use super::schedule::ScrubKind;
-use super::tally::{Repair, Tally};
 use crate::map::Member;
 use crate::missing::Missing;
 use crate::persist::{PgError, meta_object};
@@ -109,14 +109,14 @@ pub(super) struct Run {
     pub chunk: Option<Chunk>,
     /// The last chunk met writes, so the next is small.
     pub contended: bool,
-    pub tally: Tally,
+    pub findings: ScrubFindings,
 }
 
 pub(super) enum Phase {
     /// Slots are lacking at these members. The first one is next, and may have been asked.
     Reserving {
         lacking: BTreeSet<Member>,
-        asked: bool,
+        requested: bool,
     },
     Sleeping {
         until: Duration,

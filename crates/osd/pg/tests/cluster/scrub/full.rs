@@ -19,7 +19,7 @@ const FULL: StoreStatfs = StoreStatfs {
 impl Cluster {
     fn delete_absent(&mut self, count: u32) {
         for n in 0..count {
-            self.ask(object(OBJECTS + n), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+            self.submit(object(OBJECTS + n), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
             self.settle();
         }
     }
@@ -52,7 +52,7 @@ fn futile_deletions_do_not_grow_the_log_of_a_full_osd() {
 fn a_full_osd_that_returns_keeps_only_the_end_of_a_long_log() {
     let mut c = Cluster::new();
     c.set_up(2, false);
-    c.ask(object(3), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+    c.submit(object(3), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
     c.delete_absent(400);
     c.nodes[2].store.space = Some(FULL);
     c.set_up(2, true);
@@ -69,18 +69,18 @@ fn a_full_osd_that_returns_keeps_only_the_end_of_a_long_log() {
 fn a_deletion_that_needs_the_device_passes_a_write_that_waits_for_recovery() {
     let mut c = Cluster::new();
     c.set_up(2, false);
-    c.ask(object(3), op_flags::WRITE, OsdOp::write_full(contents()));
+    c.submit(object(3), op_flags::WRITE, OsdOp::write_full(contents()));
     c.settle();
     c.nodes[2].store.space = Some(FULL);
     c.set_up(2, true);
     c.replies.clear();
-    c.ask(object(3), op_flags::WRITE, OsdOp::write_full(contents()));
+    c.submit(object(3), op_flags::WRITE, OsdOp::write_full(contents()));
     c.settle();
     assert!(c.replies.is_empty());
 
     c.nodes[0].store.miss_every = 1;
     c.client = 2;
-    c.ask(object(3), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+    c.submit(object(3), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
     c.nodes[0].store.miss_every = 0;
     for reads in c.nodes[0].store.fetching.take() {
         reads.in_flight.set(reads.in_flight.get() - 1);
@@ -100,7 +100,7 @@ fn writes_in_flight_do_not_push_answered_requests_out_of_a_full_osds_log() {
     c.replies.clear();
 
     for n in 0..100 {
-        c.ask(object(OBJECTS + n), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+        c.submit(object(OBJECTS + n), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
     }
     let first = c.pg(0).log().entries().rev().nth(99).unwrap().reqid;
     while c.replies.len() < 20 {
@@ -108,14 +108,14 @@ fn writes_in_flight_do_not_push_answered_requests_out_of_a_full_osds_log() {
     }
 
     // This one trims the log, while 80 are in flight.
-    c.ask(object(OBJECTS + 100), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+    c.submit(object(OBJECTS + 100), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
     assert!(c.pg(0).log().answer_of(&first).is_some());
 }
 
 impl Cluster {
     fn write(&mut self, objects: std::ops::Range<u32>, data: &Bytes) {
         for n in objects {
-            self.ask(object(n), op_flags::WRITE, OsdOp::write_full(data.clone()));
+            self.submit(object(n), op_flags::WRITE, OsdOp::write_full(data.clone()));
         }
     }
 
@@ -200,7 +200,7 @@ fn a_full_osd_is_backfilled_if_its_missing_list_does_not_fit() {
         assert!(stored.info().is_incomplete(), "osd.{full}");
 
         c.replies.clear();
-        c.ask(object(0), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+        c.submit(object(0), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
         c.settle();
         assert_eq!(c.replies.len(), 1, "the PG serves without osd.{full}");
 

@@ -12,7 +12,7 @@ impl Cluster {
     /// The data or the error of a read. `None` while it waits.
     fn read(&mut self, oid: HObject) -> Option<Result<Bytes, i32>> {
         self.replies.clear();
-        self.ask(oid, op_flags::READ, OsdOp::read(0, 0));
+        self.submit(oid, op_flags::READ, OsdOp::read(0, 0));
         self.settle();
         let reply = self.replies.pop()?;
         Some(if reply.result < 0 { Err(reply.result) } else { Ok(reply.outputs[0].1.clone()) })
@@ -20,7 +20,7 @@ impl Cluster {
     /// Gives an object a clone for snapshot 1.
     fn clone_of(&mut self, n: u32) -> HObject {
         self.snapc = SnapContext { seq: SnapId(1), snaps: vec![SnapId(1)] };
-        self.ask(object(n), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"new")));
+        self.submit(object(n), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"new")));
         self.settle();
         object(n).at(SnapId(1))
     }
@@ -28,7 +28,7 @@ impl Cluster {
     fn make_stale(&mut self, n: u32) {
         let name = Bytes::from_static(osd_ops::info::OI_ATTR);
         let stale_info = self.nodes[0].store.getattr(COLL, &object(n), &name).unwrap().unwrap();
-        self.ask(object(n), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"end")));
+        self.submit(object(n), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"end")));
         self.settle();
 
         self.tamper(0, TxnOp::Write { coll: COLL, oid: object(n), off: 0, data: Bytes::from_static(b"new") });
@@ -45,7 +45,7 @@ fn an_object_that_a_scrub_misses_at_the_primary_is_recovered_for_its_first_clien
     assert!(!c.is_whole(5), "a scrub only reports");
     assert_eq!(c.read(object(5)), Some(Ok(contents())));
 
-    c.ask(object(5), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+    c.submit(object(5), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
     c.settle();
     assert_eq!(c.read(object(5)), Some(Err(Errno::ENOENT.negated())));
 }
@@ -119,8 +119,8 @@ fn an_expiring_watch_does_not_give_a_stale_head_the_newest_version() {
     let mut c = Cluster::new();
     let mut watch = OsdOp::new(OpCode::WATCH);
     watch.set_watch(Watch { cookie: 1, ver: 0, op: watch_op::WATCH, generation: 0, timeout_secs: 30 });
-    c.ask(object(5), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"new")));
-    c.ask(object(5), op_flags::WRITE, watch);
+    c.submit(object(5), op_flags::WRITE, OsdOp::write_full(Bytes::from_static(b"new")));
+    c.submit(object(5), op_flags::WRITE, watch);
     c.settle();
     c.make_stale(5);
 
@@ -148,7 +148,7 @@ fn a_scrubs_findings_outlive_peering_and_restarts() {
             assert_eq!(c.scrub(Some(ScrubKind::Shallow)), "1.0 scrub 2 errors");
 
             // Such a write stores no info of its own.
-            c.ask(object(6), op_flags::WRITE, OsdOp::write_full(contents()));
+            c.submit(object(6), op_flags::WRITE, OsdOp::write_full(contents()));
             c.settle();
             if restarts {
                 (0..3).for_each(|osd| c.restart(osd));
@@ -168,7 +168,7 @@ fn a_finding_ends_with_its_object() {
         c.tamper(0, remove(object(5)));
         c.tamper(1, remove(object(5)));
         c.scrub(Some(ScrubKind::Shallow));
-        c.ask(object(5), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
+        c.submit(object(5), op_flags::WRITE, OsdOp::new(OpCode::DELETE));
         c.settle();
 
         if restarts {

@@ -45,16 +45,16 @@ impl Sim {
         sim.heal();
         let keys: BTreeMap<Bytes, Bytes> = (0..100).map(|k| (key(k), key(k))).collect();
         let omap = OsdOp::new(OpCode::OMAP_SET_VALS).with_data(denc::to_bytes(&keys, denc::Features::ALL));
-        sim.ask(1, vec![OsdOp::write_full(vec![b'.'; 64].into()), omap]);
+        sim.submit(1, vec![OsdOp::write_full(vec![b'.'; 64].into()), omap]);
         sim.settle();
         sim.replies.clear();
         sim.nodes[cold].store.miss_every = 1;
         sim
     }
-    fn ask(&mut self, tid: u64, ops: Vec<OsdOp>) {
-        self.ask_of("x", tid, ops);
+    fn submit(&mut self, tid: u64, ops: Vec<OsdOp>) {
+        self.submit_to("x", tid, ops);
     }
-    fn ask_of(&mut self, name: &str, tid: u64, ops: Vec<OsdOp>) {
+    fn submit_to(&mut self, name: &str, tid: u64, ops: Vec<OsdOp>) {
         let op = ClientOp {
             session: SessionId(0),
             tid,
@@ -101,7 +101,7 @@ fn append(text: &'static str) -> Vec<OsdOp> {
 #[test]
 fn reads_of_one_object_are_in_flight_together() {
     let mut sim = Sim::cold_at(0);
-    (0..32).for_each(|i| sim.ask(10 + i, vec![OsdOp::read(i, 1)]));
+    (0..32).for_each(|i| sim.submit(10 + i, vec![OsdOp::read(i, 1)]));
     // The object's record, then the data.
     assert_eq!((sim.end_reads(0), sim.end_reads(0)), (32, 32));
     assert!(sim.answered().into_iter().eq(10..42));
@@ -110,12 +110,12 @@ fn reads_of_one_object_are_in_flight_together() {
 #[test]
 fn an_object_keeps_its_order_while_others_go_on() {
     let mut sim = Sim::cold_at(0);
-    sim.ask(10, vec![OsdOp::read(60, 100)]);
+    sim.submit(10, vec![OsdOp::read(60, 100)]);
     sim.nodes[0].store.miss_every = 0;
-    sim.ask(11, append("a"));
-    sim.ask(11, append("a"));
-    sim.ask(12, vec![OsdOp::read(60, 100)]);
-    sim.ask_of("y", 13, append("b"));
+    sim.submit(11, append("a"));
+    sim.submit(11, append("a"));
+    sim.submit(12, vec![OsdOp::read(60, 100)]);
+    sim.submit_to("y", 13, append("b"));
     sim.settle();
     assert_eq!(sim.answered(), [13]);
     sim.end_reads(0);
@@ -130,7 +130,7 @@ fn an_op_with_many_reads_starts_them_all_at_once() {
     let keys: BTreeSet<Bytes> = (0..100).map(key).collect();
     let by_keys =
         OsdOp::new(OpCode::OMAP_GET_VALS_BY_KEYS).with_data(denc::to_bytes(&keys, denc::Features::ALL));
-    sim.ask(10, (0..20).map(|off| OsdOp::read(off, 1)).chain([by_keys]).collect());
+    sim.submit(10, (0..20).map(|off| OsdOp::read(off, 1)).chain([by_keys]).collect());
     assert_eq!((sim.end_reads(0), sim.end_reads(0)), (1, 120));
     let reply = &sim.replies[0].1;
     let found: BTreeMap<Bytes, Bytes> = denc::from_bytes(&reply.outputs[20].1).unwrap();
@@ -142,7 +142,7 @@ fn a_run_that_missed_leaves_no_trace() {
     let notify_id_and_reads = |cold: usize| {
         let mut sim = Sim::cold_at(cold);
         let notify = OsdOp::new(OpCode::NOTIFY).with_data(vec![0; 12].into());
-        sim.ask(10, vec![notify, OsdOp::read(0, 1)]);
+        sim.submit(10, vec![notify, OsdOp::read(0, 1)]);
         while sim.end_reads(0) > 0 {}
         let reply = &sim.replies[0].1;
         assert_eq!((reply.result, reply.outputs[0].1.len()), (0, 8));
@@ -154,7 +154,7 @@ fn a_run_that_missed_leaves_no_trace() {
 #[test]
 fn a_replica_fetches_for_all_changes_and_applies_them_in_order() {
     let mut sim = Sim::cold_at(1);
-    (0..5).for_each(|i| sim.ask_of(&format!("o{i}"), 10 + i, append("a")));
+    (0..5).for_each(|i| sim.submit_to(&format!("o{i}"), 10 + i, append("a")));
     sim.settle();
     assert!(sim.replies.is_empty());
     assert_eq!(sim.end_reads(1), 5);
@@ -164,9 +164,9 @@ fn a_replica_fetches_for_all_changes_and_applies_them_in_order() {
 #[test]
 fn a_new_interval_takes_waiting_ops_along() {
     let mut sim = Sim::cold_at(0);
-    sim.ask(10, append("a"));
-    sim.ask(11, append("b"));
-    sim.ask(12, vec![OsdOp::read(64, 100)]);
+    sim.submit(10, append("a"));
+    sim.submit(11, append("b"));
+    sim.submit(12, vec![OsdOp::read(64, 100)]);
     sim.nodes[0].store.miss_every = 0;
     sim.pending.osds[2].up = false;
     for _ in 0..4 {

@@ -1,6 +1,6 @@
 //! The nodes' budgets and reservations, and tests that steer recovery, backfill and removal step by step.
 
-use super::{Ask, COLL, Opts, PGID, Sim};
+use super::{COLL, ClientRequest, Opts, PGID, Sim};
 use objstore::ObjectStore;
 use pg::{Budget, ClusterMap, Pacing, PgEvent, PgMsg, Reservations, state};
 use std::time::Duration;
@@ -72,7 +72,7 @@ impl Sim {
     /// Objects named `x*` get no snapshots.
     fn write(&mut self, n: usize) {
         self.next_token += 1;
-        self.issue_op(0, format!("x{n}"), Ask::WriteFull(self.next_token, TOKENS));
+        self.issue_op(0, format!("x{n}"), ClientRequest::WriteFull(self.next_token, TOKENS));
         self.until("the write's answer", |sim| sim.clients[0].open.is_empty());
     }
     fn until(&mut self, what: &str, holds: impl Fn(&Sim) -> bool) {

@@ -27,8 +27,8 @@ impl Sim {
         self.now += 1;
         (0..self.nodes.len()).for_each(|n| self.wake_jobs(n));
         assert!(self.maps.len() < 100, "the PG flaps:\n{}", self.dump());
-        let dice = self.rng.below(79);
-        self.act(dice);
+        let roll = self.rng.below(79);
+        self.act(roll);
     }
     fn run_until(&mut self, what: &str, holds: impl Fn(&Sim) -> bool) {
         for _ in 0..50_000 {
@@ -294,13 +294,14 @@ fn an_old_copy_that_returns_does_not_harm_a_pg_that_was_created_anew() {
 
 #[test]
 fn planted_bugs_about_losses_are_seen() {
-    let seen = |story: &dyn Fn(u64)| {
-        (0..SEEDS).any(|seed| std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| story(seed))).is_err())
+    let is_found = |scenario: &dyn Fn(u64)| {
+        (0..SEEDS)
+            .any(|seed| std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| scenario(seed))).is_err())
     };
     for bug in [Planted::LostWithoutProbing, Planted::MemberIgnoresLost] {
-        assert!(seen(&|seed| lost_writes(seed, Some(bug), LostMode::Delete)), "{bug:?}");
+        assert!(is_found(&|seed| lost_writes(seed, Some(bug), LostMode::Delete)), "{bug:?}");
     }
-    assert!(seen(&|seed| created_anew(seed, Some(Planted::KeepOldIncarnation))));
+    assert!(is_found(&|seed| created_anew(seed, Some(Planted::KeepOldIncarnation))));
 }
 
 // ---- export and import ------------------------------------------------------------------------------------
@@ -412,7 +413,7 @@ fn peering_asks_again_an_osd_whose_end_and_start_come_in_one_batch_of_maps() {
     sim.come_to_rest();
     assert_eq!(sim.primary().state(), PgState::GetInfo);
     sim.restart(1);
-    while sim.nodes[1].life == Epoch(0) {
+    while sim.nodes[1].incarnation == Epoch(0) {
         sim.publish_map();
         sim.next_map(1);
     }

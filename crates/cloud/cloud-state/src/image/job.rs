@@ -1,0 +1,52 @@
+//! [`ImageJob`]: work that images want in Ceph.
+
+use crate::storage::Location;
+
+/// Work on a file in the pool of images.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ImageJob {
+    /// Look whether somebody still sends the file. Done when nobody does.
+    Watch {
+        /// The image.
+        image: String,
+        /// The upload.
+        ticket: String,
+    },
+    /// Make it a copy of a volume, and tell what is in it.
+    Copy {
+        /// The image.
+        image: String,
+        /// The volume.
+        volume: Location,
+    },
+    /// Make it a copy of a server's disk, and tell what is in it.
+    Disk {
+        /// The image.
+        image: String,
+        /// The disk's name in the pool of servers' disks.
+        disk: String,
+        /// Checksums take seconds for each GiB of the disk's size. Without them only its data is read.
+        needs_checksums: bool,
+    },
+    /// Make it a file without bytes.
+    Empty {
+        /// The image.
+        image: String,
+    },
+    /// Download its file, and tell what is in it.
+    Download {
+        /// The image.
+        image: String,
+        /// The source.
+        uri: String,
+        /// The format that the file must have.
+        format: String,
+        /// The image's project. Only a few of its downloads run at a time.
+        project: String,
+    },
+    /// Remove it. Its clones stay whole.
+    Delete {
+        /// The image.
+        image: String,
+    },
+}

@@ -1,0 +1,293 @@
+//! Types of volumes, with their extra specs and the projects that may use private ones.
+
+use crate::common::{
+    answer_list, body, checked, display_text, flag, invalid, is_admin, lost, metadata, need_admin, whole,
+};
+use cloud_state::list::Candidates;
+use cloud_state::vault::mac;
+use cloud_state::volume::{GroupsBy, Metadata, Tables, TypesBy, VolumeType, VolumesBy};
+use cloud_state::{Ctx, Reply, State, Timestamp};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+/// The type of volumes whose user names none.
+const DEFAULT: &str = "__DEFAULT__";
+/// Extra specs that all users see.
+const OPEN_SPECS: &[&str] = &["multiattach", "replication_enabled", "RESKEY:availability_zones"];
+
+fn is_open(ctx: &Ctx<'_>, volume_type: &VolumeType) -> bool {
+    let project = ctx.caller().project();
+    volume_type.is_public
+        || is_admin(ctx)
+        || project.is_some_and(|p| volume_type.projects.iter().any(|o| o == p))
+}
+
+fn json(ctx: &Ctx<'_>, volume_type: &VolumeType) -> Value {
+    let admin = is_admin(ctx);
+    let mut specs = volume_type.specs.clone();
+    specs.retain(|key, _| admin || OPEN_SPECS.contains(&key.as_str()));
+    let mut body = json!({
+        "id": volume_type.id, "name": volume_type.name, "is_public": volume_type.is_public, "description": volume_type.description,
+        "extra_specs": specs,
+    });
+    if admin {
+        body["qos_specs_id"] = json!(volume_type.qos);
+    }
+    body["os-volume-type-access:is_public"] = volume_type.is_public.into();
+    body
+}
+
+/// The types of a new cloud.
+pub fn begin(all: &mut Tables, now: Timestamp, random: &[u8; 32]) {
+    let id: String = mac(random, &[b"volume type"])[..16].iter().map(|b| format!("{b:02x}")).collect();
+    all.types.put(VolumeType {
+        id: [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-"),
+        name: DEFAULT.into(),
+        description: Some("Default Volume Type".into()),
+        is_public: true,
+        projects: Vec::new(),
+        specs: Metadata::new(),
+        qos: None,
+        created: now,
+    });
+}
+
+fn by_name<'s>(all: &'s Tables, name: &str) -> Option<&'s VolumeType> {
+    all.types.by(TypesBy::Name(name)).next()
+}
+
+/// The default of the caller's project, or else the cloud's.
+fn default<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Option<&'s VolumeType> {
+    let own = ctx.caller().project().and_then(|project| all.default_types.get(project));
+    own.map_or_else(|| by_name(all, DEFAULT), |own| all.types.get(&own.volume_type))
+}
+
+/// True if volumes have this type, or are on their way to it.
+pub fn has_volumes(all: &Tables, id: &str) -> bool {
+    all.volumes.totals(VolumesBy::Type(id)).count > 0
+        || all.moves.iter().any(|m| m.volume_type.as_deref() == Some(id))
+}
+
+/// The type of a new volume: the one that is asked for, that of its source (by its id), or the usual one.
+pub fn choose<'s>(
+    ctx: &Ctx<'_>,
+    state: &'s State,
+    requested: Option<&str>,
+    source: Option<&str>,
+) -> Result<&'s VolumeType, Fault> {
+    let all = &state.volume;
+    let is_id = |t: &str| t.len() == 36 && t.bytes().filter(|b| *b == b'-').count() == 4;
+    match (requested, source) {
+        (Some(requested), _) => {
+            let found =
+                all.types.get(requested).or_else(|| by_name(all, requested)).filter(|t| is_open(ctx, t));
+            found.ok_or_else(|| match is_id(requested) {
+                true => lost("Volume type", requested),
+                false => lost("Volume type with name", requested),
+            })
+        }
+        (None, Some(id)) => all.types.get(id).ok_or_else(|| lost("Volume type", id)),
+        (None, None) => default(ctx, all).ok_or_else(|| invalid("there is no default volume type")),
+    }
+}
+
+fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s VolumeType, Fault> {
+    let id = ctx.param("type_id");
+    let all = &state.volume;
+    let found = if id == "default" { default(ctx, all) } else { all.types.get(id) };
+    found.filter(|t| is_open(ctx, t)).ok_or_else(|| lost("Volume type", id))
+}
+/// The path's type, for an administrator.
+pub fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
+    need_admin(ctx, "volume_extension:types_manage")?;
+    find(ctx, state).cloned()
+}
+
+/// `GET /v3/{project_id}/types`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let is_public = ctx.public_filter()?;
+    let fits = |t: &&VolumeType| match is_public {
+        None => true,
+        Some(true) => t.is_public || t.projects.iter().any(|p| ctx.caller().project() == Some(p)),
+        Some(false) => !t.is_public,
+    };
+    // A filter must not reveal specs that the caller may not see.
+    let mut all: Vec<VolumeType> = state.volume.types.iter().filter(fits).cloned().collect();
+    for t in &mut all {
+        t.specs.retain(|key, _| is_admin(ctx) || OPEN_SPECS.contains(&key.as_str()));
+    }
+    answer_list(ctx, state, "volume_types", "Volume type", Candidates::Unordered(all.iter().collect()), |t| {
+        json(ctx, t)
+    })
+}
+/// `GET /v3/{project_id}/types/{type_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"volume_type": json(ctx, find(ctx, state)?)})))
+}
+
+fn free_name(state: &State, name: &str) -> Result<(), Fault> {
+    match by_name(&state.volume, name) {
+        Some(_) => Err(Fault::conflict(format!("Volume Type {name} already exists."))),
+        None => Ok(()),
+    }
+}
+/// `POST /v3/{project_id}/types`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    need_admin(ctx, "volume_extension:type_create")?;
+    let body = body(ctx, "volume_type")?;
+    let f = Fields(&body);
+    let name = f.need_text("name", 1..=255)?.trim().to_owned();
+    free_name(state, &name)?;
+    let volume_type = VolumeType {
+        id: ctx.new_uuid(),
+        name,
+        description: display_text(f, "description")?,
+        is_public: flag(f, "os-volume-type-access:is_public")?.unwrap_or(true),
+        projects: Vec::new(),
+        specs: metadata(f, "extra_specs")?.unwrap_or_default(),
+        qos: None,
+        created: ctx.now.into(),
+    };
+    let answer = Answer::json(
+        200,
+        &json!({"volume_type": {
+            "id": volume_type.id, "name": volume_type.name, "is_public": volume_type.is_public, "extra_specs": volume_type.specs,
+            "description": volume_type.description, "os-volume-type-access:is_public": volume_type.is_public,
+        }}),
+    );
+    state.volume.types.put(volume_type);
+    Ok(answer)
+}
+/// `PUT /v3/{project_id}/types/{type_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut volume_type = find_own(ctx, state)?;
+    let body = body(ctx, "volume_type")?;
+    let f = Fields(&body);
+    if let Some(name) = f.text("name", 1..=255)?.map(str::trim).filter(|n| *n != volume_type.name) {
+        free_name(state, name)?;
+        name.clone_into(&mut volume_type.name);
+    }
+    volume_type.description = display_text(f, "description")?.or(volume_type.description);
+    volume_type.is_public = flag(f, "is_public")?.unwrap_or(volume_type.is_public);
+    let answer = Answer::json(
+        200,
+        &json!({"volume_type": {
+            "id": volume_type.id, "name": volume_type.name, "is_public": volume_type.is_public, "extra_specs": volume_type.specs,
+            "description": volume_type.description,
+        }}),
+    );
+    state.volume.types.put(volume_type);
+    Ok(answer)
+}
+/// `DELETE /v3/{project_id}/types/{type_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let volume_type = find_own(ctx, state)?;
+    let all = &mut state.volume;
+    if has_volumes(all, &volume_type.id) || all.groups.totals(GroupsBy::VolumeType(&volume_type.id)).count > 0
+    {
+        let message = format!(
+            "Target volume type is still in use. Volume Type {} has volumes or groups.",
+            volume_type.id
+        );
+        return Err(Fault::bad_request(message).into());
+    }
+    if volume_type.name == DEFAULT || all.default_types.iter().any(|d| d.volume_type == volume_type.id) {
+        return Err(Fault::bad_request("The volume type that others default to cannot be deleted.").into());
+    }
+    all.encryption_specs.remove(&volume_type.id);
+    all.types.remove(&volume_type.id);
+    Ok(Answer::empty(202))
+}
+
+// ---- extra specs ------------------------------------------------------------------------------------------
+
+/// `GET .../extra_specs`.
+pub fn specs(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"extra_specs": json(ctx, find(ctx, state)?)["extra_specs"]})))
+}
+/// `POST .../extra_specs`.
+pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut volume_type = find_own(ctx, state)?;
+    let specs = checked(&body(ctx, "extra_specs")?)?;
+    let answer = Answer::json(200, &json!({"extra_specs": specs}));
+    volume_type.specs.extend(specs);
+    state.volume.types.put(volume_type);
+    Ok(answer)
+}
+fn no_spec(ctx: &Ctx<'_>) -> Fault {
+    let (id, key) = (ctx.param("type_id"), ctx.param("key"));
+    Fault::not_found(format!("Volume Type {id} has no extra specs with key {key}."))
+}
+/// `GET .../extra_specs/{key}`.
+pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let (volume_type, key) = (find(ctx, state)?, ctx.param("key"));
+    let value = json(ctx, volume_type)["extra_specs"].get(key).cloned().ok_or_else(|| no_spec(ctx))?;
+    Ok(Answer::json(200, &json!({key: value})))
+}
+/// `PUT .../extra_specs/{key}`.
+pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (mut volume_type, key) = (find_own(ctx, state)?, ctx.param("key"));
+    let specs = checked(&whole(ctx)?)?;
+    if specs.len() != 1 || !specs.contains_key(key) {
+        return Err(Fault::bad_request("Request body and URI mismatch").into());
+    }
+    let answer = Answer::json(200, &json!(specs));
+    volume_type.specs.extend(specs);
+    state.volume.types.put(volume_type);
+    Ok(answer)
+}
+/// `DELETE .../extra_specs/{key}`.
+pub fn remove_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut volume_type = find_own(ctx, state)?;
+    volume_type.specs.remove(ctx.param("key")).ok_or_else(|| no_spec(ctx))?;
+    state.volume.types.put(volume_type);
+    Ok(Answer::empty(202))
+}
+
+// ---- private types ----------------------------------------------------------------------------------------
+
+/// `GET .../os-volume-type-access`.
+pub fn access(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let volume_type = find_own(ctx, state)?;
+    if volume_type.is_public {
+        return Err(Fault::not_found("Access list not available for public volume types.").into());
+    }
+    let one = |p: &String| json!({"volume_type_id": volume_type.id, "project_id": p});
+    Ok(Answer::json(
+        200,
+        &json!({"volume_type_access": volume_type.projects.iter().map(one).collect::<Vec<_>>()}),
+    ))
+}
+/// `POST /v3/{project_id}/types/{type_id}/action`.
+pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut volume_type = find_own(ctx, state)?;
+    let all: Map<String, Value> = whole(ctx)?;
+    let f = Fields(&all);
+    if volume_type.is_public {
+        return Err(
+            Fault::conflict("Type access modification is not applicable to public volume type.").into()
+        );
+    }
+    if let Some(who) = f.object("addProjectAccess")? {
+        let project = who.need_text("project", 1..=255)?;
+        if volume_type.projects.iter().any(|p| p == project) {
+            let message =
+                format!("Volume type access for {} / {project} combination already exists.", volume_type.id);
+            return Err(Fault::conflict(message).into());
+        }
+        volume_type.projects.push(project.to_owned());
+    } else if let Some(who) = f.object("removeProjectAccess")? {
+        let project = who.need_text("project", 1..=255)?;
+        let before = volume_type.projects.len();
+        volume_type.projects.retain(|p| p != project);
+        if volume_type.projects.len() == before {
+            let message =
+                format!("Volume type access not found for {} / {project} combination.", volume_type.id);
+            return Err(Fault::not_found(message).into());
+        }
+    } else {
+        return Err(Fault::bad_request("There is no such action").into());
+    }
+    state.volume.types.put(volume_type);
+    Ok(Answer::empty(202))
+}

@@ -1,0 +1,386 @@
+//! [`JobRunner`]: carries out what the machine's records want outside of it, each order as a task.
+
+use crate::disks::fence::check_closed;
+use crate::disks::fence::fence;
+use crate::disks::{
+    Fail, Stop, backups, exports, files, hosts, manage, moves, overwrite, remove, replace, rights, servers,
+    volumes,
+};
+use crate::downloads::{Downloads, download};
+use crate::fencing::{Fencing, Leadership};
+use crate::requests::Requests;
+use crate::sweeper::Sweeper;
+use cloud_core::compute::{DiskJob, FenceJob};
+use cloud_core::image;
+use cloud_core::jobs::{JobOutcome, JobSpec, JobTransition};
+use cloud_core::storage::{Account, CephPool, ClusterId, Location, Storage};
+use cloud_core::volume::{self, Content, image_bytes};
+use futures_util::future::join_all;
+use runtime::System;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::spawn_local;
+
+/// Between two looks into the trash.
+const SWEEP: Duration = Duration::from_secs(300);
+/// An order that cannot begin is given again after so long.
+const RETRY: Duration = Duration::from_secs(3);
+/// Between two looks after an upload.
+const WATCH: Duration = Duration::from_secs(30);
+/// Pieces between the reader of a disk and the writer of its image.
+const QUEUE: usize = 2;
+/// Images that are made of one cluster's disks at a time. Each holds some MiB.
+const COPIES: usize = 4;
+
+/// See the module's documentation.
+pub struct JobRunner {
+    fencing: Rc<Fencing>,
+    requests: Rc<Requests>,
+    running: RefCell<BTreeMap<u64, Stop>>,
+    done: mpsc::UnboundedSender<(u64, JobOutcome)>,
+    /// Images whose files this process is storing, once for each upload.
+    uploads: RefCell<Vec<String>>,
+    copies: RefCell<BTreeMap<ClusterId, Rc<Semaphore>>>,
+    downloads: Downloads,
+    sweeper: Rc<Sweeper>,
+}
+
+impl JobRunner {
+    /// Results come out of `done` with their numbers.
+    pub fn new(
+        fencing: Rc<Fencing>,
+        requests: Rc<Requests>,
+        done: mpsc::UnboundedSender<(u64, JobOutcome)>,
+    ) -> Rc<JobRunner> {
+        Rc::new(JobRunner {
+            sweeper: Sweeper::new(fencing.clone()),
+            fencing,
+            requests,
+            running: RefCell::default(),
+            done,
+            uploads: RefCell::default(),
+            copies: RefCell::default(),
+            downloads: Downloads::default(),
+        })
+    }
+    /// Runs an upload. Orders for its image wait meanwhile: it could make the file behind its deletion.
+    pub async fn upload<T>(&self, image: &str, work: impl Future<Output = T>) -> T {
+        self.uploads.borrow_mut().push(image.to_owned());
+        let done = work.await;
+        let mut uploads = self.uploads.borrow_mut();
+        if let Some(at) = uploads.iter().position(|i| i == image) {
+            uploads.swap_remove(at);
+        }
+        self.sweeper.wake();
+        done
+    }
+    fn waits_for_upload(&self, job: &JobSpec) -> bool {
+        use image::ImageJob::{Delete, Download, Watch};
+        let JobSpec::Image(Delete { image } | Watch { image, .. } | Download { image, .. }) = job else {
+            return false;
+        };
+        self.uploads.borrow().contains(image)
+    }
+    /// An upload that waits for its turn at another member has no file yet, but is reported.
+    fn is_reported(&self, job: &JobSpec) -> bool {
+        let JobSpec::Image(image::ImageJob::Watch { ticket, .. }) = job else { return false };
+        self.requests.raft_group.machine().view().is_uploading(System::now(), ticket)
+    }
+    async fn run(&self, leadership: Option<Leadership>, job: JobSpec, stop: Stop) -> JobOutcome {
+        let Some(leadership) = leadership.filter(|_| !self.waits_for_upload(&job)) else {
+            return JobOutcome::Later(RETRY);
+        };
+        match self.execute(&leadership, job.clone(), stop).await {
+            Ok(_) if self.is_reported(&job) => JobOutcome::Later(WATCH),
+            // After failures the pauses would grow, and this one is a guest's downtime.
+            Err(_) if matches!(job, JobSpec::Disks(DiskJob::AwaitClosed { is_reported: true, .. })) => {
+                JobOutcome::Later(Duration::from_secs(1))
+            }
+            outcome => outcome.unwrap_or_else(failed),
+        }
+    }
+    /// Looks into the trash, if this member leads.
+    pub fn sweep_soon(&self) {
+        self.sweeper.wake();
+    }
+    /// Begins or ends one. One that shall end is never cut off: it leaves what it does in order, and then
+    /// tells that it has ended.
+    pub fn turn(self: &Rc<JobRunner>, turn: JobTransition) {
+        match turn {
+            JobTransition::Begin(number, job) => {
+                let (this, stop) = (self.clone(), Stop::default());
+                let leadership = self.fencing.leadership();
+                self.running.borrow_mut().insert(number, stop.clone());
+                spawn_local(async move {
+                    let outcome = this.run(leadership, job, stop).await;
+                    this.sweeper.wake();
+                    this.running.borrow_mut().remove(&number);
+                    let _ = this.done.send((number, outcome));
+                });
+            }
+            JobTransition::End(number) => {
+                if let Some(stop) = self.running.borrow().get(&number) {
+                    stop.stop();
+                }
+            }
+        }
+    }
+
+    async fn execute(&self, leader: &Leadership, job: JobSpec, stop: Stop) -> Result<JobOutcome, Fail> {
+        match job {
+            JobSpec::Disks(job) => for_disks(leader, job, stop).await.map(|()| JobOutcome::Done),
+            JobSpec::Fence(job) => for_fence(leader, job).await.map(|()| JobOutcome::Done),
+            JobSpec::Image(job) => self.for_image(leader, job, stop).await,
+            // (The end of any order wakes the sweeper.)
+            JobSpec::Volume(volume::VolumeJob::Sweep) => Ok(JobOutcome::Later(SWEEP)),
+            JobSpec::Volume(job) => for_volume(leader, job, stop).await.map(|()| JobOutcome::Done),
+        }
+    }
+
+    async fn for_image(
+        &self,
+        leader: &Leadership,
+        order: image::ImageJob,
+        stop: Stop,
+    ) -> Result<JobOutcome, Fail> {
+        use image::ImageJob as O;
+        let (store, vms) = leader.ceph().storage(|s| (s.images.clone(), s.disks.pool.clone()));
+        let (image, Location { pool, image: disk }) = match order {
+            O::Watch { image, .. } => {
+                let is_stored = leader.run([&store.pool], |[images]| files::is_stored(images, image)).await?;
+                return Ok(if is_stored { JobOutcome::Later(WATCH) } else { JobOutcome::Done });
+            }
+            O::Delete { image } => {
+                leader.run([&store.pool], async move |[images]| remove(&images, &image).await).await?;
+                return Ok(JobOutcome::Done);
+            }
+            O::Empty { image } => {
+                let ((end, pieces), order) = (mpsc::channel(1), store.order);
+                end.try_send(None).expect("the channel is empty");
+                let stored = leader
+                    .run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
+                return stored.await.map(JobOutcome::Stored);
+            }
+            O::Download { image, uri, format, project } => {
+                let options = self.requests.raft_group.machine().local().options.images.clone();
+                let download = download(leader, &options, [image, uri, format], stop);
+                let content = self.downloads.admit(&project, download).await.transpose()?;
+                return Ok(content.map_or(JobOutcome::Later(RETRY), JobOutcome::Stored));
+            }
+            O::Copy { image, volume } => (image, volume),
+            O::Disk { image, disk, needs_checksums: false } => {
+                let order = store.order;
+                let copy = move |pools| files::copy_disk(pools, [disk, image], order, stop);
+                return leader.run([&vms, &store.pool], copy).await.map(JobOutcome::Stored);
+            }
+            O::Disk { image, disk, needs_checksums: true } => (image, vms.locate(disk)),
+        };
+        let new = || Rc::new(Semaphore::new(COPIES));
+        let turns = self.copies.borrow_mut().entry(pool.account.cluster.clone()).or_insert_with(new).clone();
+        let _turn = turns.acquire().await;
+        let ((to, pieces), order) = (mpsc::channel(QUEUE), store.order);
+        let names = [disk, image.clone()];
+        let load = leader.run([&pool], |[disks]| files::load_disk(disks, names, stop, to));
+        let store =
+            leader.run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
+        // Both end, whatever becomes of one. The reason of the first is the better one.
+        let (loaded, stored) = tokio::join!(load, store);
+        loaded.and(stored).map(JobOutcome::Stored)
+    }
+}
+
+fn failed(Fail { why, again, .. }: Fail) -> JobOutcome {
+    tracing::warn!("an order was not carried out: {why}");
+    JobOutcome::Failed { why, again }
+}
+
+/// The pool of images as the user of `to` reaches it, so that disks are clones. If that user is of another
+/// cluster or may not read there, it is Glance's user, and disks are copies.
+async fn images_for(leader: &Leadership, to: &CephPool) -> Result<CephPool, Fail> {
+    let images = leader.ceph().storage(|s| s.images.pool.clone());
+    let near = CephPool { account: to.account.clone(), name: images.name.clone() };
+    let may_clone = near.is_same(&images)
+        && leader.run([&near], async |[pool]| Ok(rights::may_read(&pool).await)).await?;
+    Ok(if may_clone { near } else { images })
+}
+
+async fn for_disks(leader: &Leadership, job: DiskJob, stop: Stop) -> Result<(), Fail> {
+    let vms = leader.ceph().storage(|s| s.disks.pool.clone());
+    let source = match &job {
+        DiskJob::Fence(images) => {
+            for Location { pool, image } in images {
+                let image = image.clone();
+                leader.run([pool], async move |[pool]| fence(&pool, &image).await).await?;
+            }
+            return Ok(());
+        }
+        DiskJob::AwaitClosed { images, .. } => {
+            for Location { pool, image } in images {
+                let image = image.clone();
+                leader.run([pool], async move |[pool]| check_closed(&pool, &image).await).await?;
+            }
+            return Ok(());
+        }
+        DiskJob::Make(disks) if disks.iter().any(|disk| disk.from.is_some()) => {
+            images_for(leader, &vms).await?
+        }
+        _ => vms.clone(),
+    };
+    leader.run([&vms, &source], |pools| servers::execute(pools, job, stop)).await
+}
+
+/// The user that raises fences in a cluster, or lifts them. Hosts have the keys of the users of disks, and
+/// must not be able to lift their own fence.
+fn fence_user(storage: &Storage, cluster: &ClusterId, lifts: bool) -> Result<Account, Fail> {
+    let Some(fsid) = cluster else {
+        return Ok(if lifts { &storage.images.pool } else { &storage.disks.pool }.account.clone());
+    };
+    let named = storage.clusters.get(fsid).and_then(|cluster| cluster.fence_user.clone());
+    let any =
+        || storage.pools().map(|pool| &pool.account).find(|account| account.cluster == *cluster).cloned();
+    let account = named.map(|user| Account { cluster: cluster.clone(), user }).or_else(any);
+    account.ok_or_else(|| Fail::later(format!("cluster {fsid} is not configured any more")))
+}
+
+async fn for_fence(leader: &Leadership, job: FenceJob) -> Result<(), Fail> {
+    use FenceJob::{Lift, Probe, Raise};
+    let cluster = job.cluster().cloned();
+    let account = leader.ceph().storage(|s| fence_user(s, &cluster, matches!(job, Lift(..))))?;
+    let user = account.entity();
+    match job {
+        // A host without real guests has no part in Ceph.
+        Probe { addresses, .. } | Raise(_, addresses) | Lift(_, addresses) if addresses.is_empty() => Ok(()),
+        Probe { addresses, spare_if_alive } => {
+            leader
+                .run_as(&account, async move |local| {
+                    hosts::probe(local, &user, addresses, spare_if_alive).await
+                })
+                .await
+        }
+        Raise(_, addresses) => {
+            let is_probed = cluster.is_none();
+            leader
+                .run_as(&account, async move |local| hosts::raise(local, &user, addresses, is_probed).await)
+                .await?;
+            let pools: BTreeSet<CephPool> = leader.ceph().storage(|s| {
+                let all = s.backends.values().map(|backend| &backend.pool).chain([&s.disks.pool]);
+                all.filter(|pool| pool.account.cluster == cluster).cloned().collect()
+            });
+            let barriers = pools.iter().map(|pool| leader.run([pool], |[pool]| hosts::barrier(pool)));
+            for fail in join_all(barriers).await.into_iter().filter_map(Result::err) {
+                tracing::warn!("a pool's OSDs have not confirmed the fence: {}", fail.why);
+            }
+            Ok(())
+        }
+        Lift(_, addresses) => {
+            leader.run_as(&account, async move |local| hosts::lift(local, &user, addresses).await).await
+        }
+    }
+}
+
+async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> Result<(), Fail> {
+    use volume::VolumeJob as O;
+    match job {
+        O::Create { volume: Location { pool, image }, size, content, key, layout, shared } => {
+            let source = match &content {
+                Content::Image(..) => images_for(leader, &pool).await?,
+                Content::Snapshot(at, _) | Content::Volume(at) if !at.pool.is_same(&pool) => at.pool.clone(),
+                _ => pool.clone(),
+            };
+            let create = async move |pools: [_; 2]| {
+                let bytes = image_bytes(size, key.is_some());
+                volumes::create(&pools, &image, bytes, &content, key.as_ref(), layout, &stop).await?;
+                if shared { volumes::share(&pools[0], &image, true).await } else { Ok(()) }
+            };
+            leader.run([&pool, &source], create).await
+        }
+        O::Share { volume: Location { pool, image }, shared } => {
+            leader.run([&pool], async move |[pool]| volumes::share(&pool, &image, shared).await).await
+        }
+        O::Reimage { volume: Location { pool, image }, size, file, packing, key, layout } => {
+            let Location { pool: images, image: file } = file;
+            let reimage = async move |pools: [_; 2]| {
+                let (bytes, key) = (image_bytes(size, key.is_some()), key.as_ref());
+                overwrite::resume(&pools[0], &image).await?;
+                volumes::create(&pools, &image, bytes, &Content::Empty, None, layout, &stop).await?;
+                volumes::reimage(&pools, [&image, &file], packing.as_deref(), key, &stop).await
+            };
+            leader.run([&pool, &images], reimage).await
+        }
+        O::Extend { volume: Location { pool, image }, size, is_encrypted } => {
+            let bytes = image_bytes(size, is_encrypted);
+            let extend = async move |[pool]: [_; 1]| {
+                // This is also the order that follows a task which a reset has broken off.
+                overwrite::settle(&pool, &image).await?;
+                volumes::extend(&pool, &image, bytes).await
+            };
+            leader.run([&pool], extend).await
+        }
+        O::Revert { volume: Location { pool, image }, snapshot, is_encrypted } => {
+            let revert =
+                async move |[pool]: [_; 1]| volumes::revert(&pool, &image, &snapshot, is_encrypted).await;
+            leader.run([&pool], revert).await
+        }
+        O::Restore { volume: Location { pool, image }, size, layout, from } => {
+            let of_backups = from.pool.clone();
+            let restore =
+                async move |pools| backups::restore(pools, &image, size, layout, &from, &stop).await;
+            leader.run([&pool, &of_backups], restore).await
+        }
+        O::Replace { disk: Location { pool, image }, staging, staging_id } => {
+            leader.run([&pool], async move |[pool]| replace(&pool, &image, &staging, &staging_id).await).await
+        }
+        O::Delete { volume: Location { pool, image } } => {
+            leader.run([&pool], async move |[pool]| remove(&pool, &image).await).await
+        }
+        O::Snapshot { volume: Location { pool, image }, snapshot } => {
+            leader.run([&pool], async move |[pool]| volumes::snapshot(&pool, &image, &snapshot).await).await
+        }
+        O::Unsnapshot { volume: Location { pool, image }, snapshot } => {
+            leader.run([&pool], async move |[pool]| volumes::unsnapshot(&pool, &image, &snapshot).await).await
+        }
+        O::Export { volume, image, pool, logins } => {
+            let apply = async move |[pool]: [_; 1]| exports::apply(pool, &volume, &image, &logins).await;
+            leader.run([&pool], apply).await
+        }
+        O::Copy { from, to, layout, shared, with_data, purpose } => {
+            let (old, new) = (from.image, to.image);
+            let copy = async move |pools: [_; 2]| {
+                moves::copy(&pools, [&old, &new], layout, (shared, with_data), &purpose, &stop).await
+            };
+            leader.run([&from.pool, &to.pool], copy).await
+        }
+        O::Manage { volume: Location { pool, image }, found_as, size, shared } => {
+            leader
+                .run([&pool], async move |[pool]| {
+                    manage::manage(&pool, &found_as, &image, size, shared).await
+                })
+                .await
+        }
+        O::ManageSnapshot { volume: Location { pool, image }, found_as, snapshot } => {
+            leader
+                .run([&pool], async move |[pool]| {
+                    manage::manage_snapshot(&pool, &image, &found_as, &snapshot).await
+                })
+                .await
+        }
+        O::Backup(Location { pool, image }, backup) => {
+            let of_backups = backup.pool.clone();
+            leader
+                .run([&pool, &of_backups], async move |pools| {
+                    backups::backup(pools, &image, &backup, &stop).await
+                })
+                .await
+        }
+        O::Unbackup(backup) => {
+            leader
+                .run([&backup.pool.clone()], async move |[pool]| backups::unbackup(pool, &backup).await)
+                .await
+        }
+        O::Sweep => Ok(()),
+    }
+}

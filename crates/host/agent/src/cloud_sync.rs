@@ -1,0 +1,259 @@
+//! The agent's loops towards the cloud: one waits for the desired state, one reports the observed state. A
+//! third answers the questions of a cloud of release adac8ea. None of them ever ends.
+
+use crate::addresses::CephAddresses;
+use crate::answers;
+use crate::cloud::Cloud;
+use crate::folder::Folder;
+use crate::isolation::Isolation;
+use crate::networks::{HostNetworks, Wiring};
+use crate::peers::Peers;
+use crate::poll::{Desired, Poll};
+use anyhow::{Context, anyhow, bail};
+use host_state::cpu::Processor;
+use host_state::sequence::Sequence;
+use host_state::source::Credential;
+use host_state::{AgentReport, BalancerReport, DesiredHostState, Facts, ObservedServer, Reply, TpmReport};
+use hostnet::Reporter;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+/// The pause after a first failure. It doubles with each further one.
+const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Servers in one request: the cloud bounds the size of a body.
+const SERVERS_MAX: usize = 50;
+/// The same for guests' CPU features, of which each has up to 4 KiB.
+const GUEST_CPUS_MAX: usize = 8;
+/// The same for the bytes of balancers' reports. The first is sent in any case.
+const BALANCER_BYTES_MAX: usize = 32 << 10;
+
+/// News that the cloud has not heard. Newer news of a server take the place of older ones.
+#[derive(Default)]
+pub struct PendingReport {
+    /// By the server's id.
+    pub servers: BTreeMap<String, ObservedServer>,
+    /// All ports and routers.
+    wired: Option<Wiring>,
+    /// Where browsers find the consoles now.
+    pub console_url: Option<String>,
+    /// As [`Facts::cpu_features`], once libvirt has named them.
+    pub cpu_features: Option<BTreeSet<String>>,
+    /// As [`AgentReport::processor`].
+    pub processor: Option<Processor>,
+    /// As [`AgentReport::guest_cpus`].
+    pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
+    /// As [`TpmReport::state`], by the server's id.
+    pub tpms: BTreeMap<String, Credential>,
+    /// As [`AgentReport::balancers`].
+    balancers: BTreeMap<String, BalancerReport>,
+}
+
+/// Adds the reports of balancers to the news.
+pub fn balancer_reporter(pending: watch::Sender<PendingReport>) -> Reporter {
+    std::rc::Rc::new(move |id, report| {
+        pending.send_modify(|pending| drop(pending.balancers.insert(id.to_owned(), report)))
+    })
+}
+
+/// The reports that fit into a request. They begin behind the last one that was sent, so none waits for ever.
+fn some_balancers(pending: &PendingReport, last: &mut String) -> BTreeMap<String, BalancerReport> {
+    let (sent, waiting): (Vec<_>, Vec<_>) = pending.balancers.iter().partition(|(id, _)| *id <= last);
+    let (mut some, mut bytes) = (BTreeMap::new(), 0);
+    for (id, report) in waiting.into_iter().chain(sent) {
+        bytes += report.size();
+        if bytes > BALANCER_BYTES_MAX && !some.is_empty() {
+            break;
+        }
+        some.insert(id.clone(), report.clone());
+        last.clone_from(id);
+    }
+    some
+}
+
+/// Repeats a step for ever. It pauses after failures, and logs each reason once.
+pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
+    let (mut pause, mut logged) = (PAUSE, String::new());
+    loop {
+        let Err(e) = step().await else {
+            (pause, logged) = (PAUSE, String::new());
+            continue;
+        };
+        let why = format!("{e:#}");
+        if why != logged {
+            tracing::warn!("{why}");
+        }
+        sleep(pause).await;
+        (pause, logged) = ((pause * 2).min(PAUSE_MAX), why);
+    }
+}
+
+/// Waits for new states. Networks become as they are wanted, and then servers follow.
+pub async fn listen(
+    mut poll: Poll,
+    mut networks: HostNetworks,
+    mut addresses: CephAddresses,
+    isolation: Isolation,
+    to: mpsc::Sender<DesiredHostState>,
+    pending: watch::Sender<PendingReport>,
+) {
+    let (mut version, mut is_whole, mut reported) = (String::new(), true, None);
+    if let Err(e) = networks.start().await {
+        tracing::warn!("the guests' filters are not watched: {e:#}");
+    }
+    for_ever(async move || {
+        let contact = isolation.contact();
+        let (desired, mut closed) = tokio::select! {
+            desired = poll.next(&version) => (desired, None),
+            closed = isolation.until_cut_off() => (Err(anyhow!("the host is cut off")), Some(closed)),
+        };
+        if desired.is_err() && closed.is_none() {
+            closed = isolation.check().await;
+        }
+        if let Some(closed) = closed {
+            version.clear();
+            let wiring = networks.update(&closed).await.context("the routers and ports were not closed")?;
+            if wiring.is_whole {
+                isolation.closed();
+            }
+        }
+        let desired = desired.context("no desired state came")?;
+        let Some(Desired { state: desired_state, has_local_changes }) = desired else {
+            // Nothing has changed for a while. What failed gets another try.
+            if !is_whole {
+                version.clear();
+            }
+            return Ok(());
+        };
+        addresses.report(&desired_state).await?;
+        if !isolation.admit(contact, &desired_state) {
+            bail!("the host stays closed until the cloud has acknowledged a heartbeat");
+        }
+
+        // The cloud forgets that a port is wired when it binds the port.
+        reported.take_if(|_| has_local_changes);
+        let (new, wired) = (desired_state.version.clone(), networks.update(&desired_state).await);
+        // A broken network must not hold up all servers. The same state is asked for again.
+        to.send(desired_state).await?;
+        version.clear();
+        let wired = wired.context("the networks are not as they should be")?;
+        is_whole = wired.is_whole;
+        if reported.replace(wired.clone()).as_ref() != Some(&wired) {
+            pending.send_modify(|pending| pending.wired = Some(wired));
+        }
+        version = new;
+        Ok(())
+    })
+    .await;
+}
+
+/// Tells news, and signs of life between them. Facts without an address get the one towards the cloud.
+pub async fn report_loop(
+    cloud: Cloud,
+    mut facts: Facts,
+    peers: Peers,
+    isolation: Isolation,
+    pending: watch::Sender<PendingReport>,
+) {
+    let (mut changes, mut is_known, has_address) = (pending.subscribe(), false, !facts.address.is_empty());
+    let (mut sequence, mut last_balancer) = (Sequence::default(), String::new());
+    for_ever(async move || {
+        if is_known {
+            let any = changes.wait_for(|pending| {
+                let has_facts = pending.console_url.is_some() || pending.cpu_features.is_some();
+                let has_cpus = pending.processor.is_some() || !pending.guest_cpus.is_empty();
+                !pending.servers.is_empty()
+                    || pending.wired.is_some()
+                    || has_facts
+                    || has_cpus
+                    || !pending.tpms.is_empty()
+                    || !pending.balancers.is_empty()
+            });
+            drop(timeout(host_state::sync::HEARTBEAT_INTERVAL, any).await);
+        } else if !has_address {
+            facts.address = cloud.own_address().await?.to_string();
+        }
+        if let Some(url) = pending.borrow().console_url.clone() {
+            (facts.console_url, is_known) = (Some(url), false);
+        }
+        if let Some(features) = pending.borrow().cpu_features.clone() {
+            (facts.cpu_features, is_known) = (features, false);
+        }
+        if !is_known {
+            let endpoint = peers.listen(facts.address.parse()?);
+            facts.migration = endpoint.inspect_err(|e| tracing::warn!("no guest can migrate: {e:#}")).ok();
+        }
+        let wiring = pending.borrow().wired.clone();
+        let mut agent_report = AgentReport {
+            sequence: None,
+            host: (!is_known).then(|| facts.clone()),
+            servers: pending.borrow().servers.values().take(SERVERS_MAX).cloned().collect(),
+            wired: wiring.as_ref().map(|w| w.wired.clone()),
+            faults: wiring.as_ref().map(|w| w.faults.clone()).unwrap_or_default(),
+            processor: pending.borrow().processor.clone(),
+            guest_cpus: (pending.borrow().guest_cpus.iter().take(GUEST_CPUS_MAX))
+                .map(|(server, features)| (server.clone(), features.clone()))
+                .collect(),
+            balancers: some_balancers(&pending.borrow(), &mut last_balancer),
+        };
+        // A large report leaves little of the body.
+        if agent_report.balancers.values().any(|report| report.size() > BALANCER_BYTES_MAX) {
+            agent_report.servers.truncate(1);
+            agent_report.guest_cpus.clear();
+        }
+        // Before the news of their servers, which are no younger than these.
+        let tpms = pending.borrow().tpms.clone();
+        for (server, state) in tpms {
+            let report = TpmReport { server, state };
+            cloud
+                .post("/tpm", &serde_json::to_value(&report)?)
+                .await
+                .context("a TPM's state was not told")?;
+            pending.send_modify(|pending| {
+                pending.tpms.retain(|id, state| (id, &*state) != (&report.server, &report.state))
+            });
+        }
+        agent_report.sequence = (agent_report != AgentReport::default()).then(|| sequence.advance());
+        is_known = false;
+        let sent = Instant::now();
+        let response = cloud
+            .post("/told", &serde_json::to_value(&agent_report)?)
+            .await
+            .context("the news were not told")?;
+        isolation.acknowledged(sent);
+        if !sequence.acknowledge(&response.unwrap_or_default()) {
+            return Ok(());
+        }
+        is_known = true;
+        pending.send_modify(|pending| {
+            pending.servers.retain(|_, observed| !agent_report.servers.contains(observed));
+            pending.console_url.take_if(|url| facts.console_url.as_ref() == Some(url));
+            pending.cpu_features.take_if(|features| facts.cpu_features == *features);
+            pending.processor.take_if(|processor| agent_report.processor.as_ref() == Some(processor));
+            pending
+                .guest_cpus
+                .retain(|server, features| agent_report.guest_cpus.get(server) != Some(features));
+            pending.balancers.retain(|id, report| agent_report.balancers.get(id) != Some(report));
+            pending.wired.take_if(|wired| wiring.as_ref() == Some(wired));
+        });
+        Ok(())
+    })
+    .await;
+}
+
+/// Answers questions about servers while they do not come with the desired state.
+pub async fn answer(cloud: Cloud, folder: Folder, mut is_legacy: watch::Receiver<bool>) {
+    let mut replies: Vec<Reply> = Vec::new();
+    for_ever(async move || {
+        is_legacy.wait_for(|is| *is).await?;
+        // Replies are sent once: a body that the cloud refuses must not block all later ones.
+        let body = serde_json::to_value(std::mem::take(&mut replies))?;
+        if let Some(body) = cloud.post("/questions", &body).await.context("no questions came")? {
+            replies = answers::from_files(&folder, serde_json::from_slice(&body)?);
+        }
+        Ok(())
+    })
+    .await;
+}

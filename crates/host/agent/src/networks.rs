@@ -1,0 +1,111 @@
+//! [`HostNetworks`]: this host's networks as the cloud plans them.
+
+use crate::metadata::MetadataService;
+use crate::peers::Peers;
+use host_state::{BalancerReport, DesiredHostState};
+use hostnet::{Applied, Balancers, Kernel, Metadata, MetadataClient, Reporter, Served, Services, Watch};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
+
+/// The fault of a port whose network has no sockets.
+const UNSERVED: &str = "The host cannot set up DHCP and metadata for the port: its sockets do not open";
+
+/// The observed state of the host's ports and routers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wiring {
+    /// The ports that are connected.
+    pub wired: BTreeSet<String>,
+    /// The ports and routers that failed, with the reasons.
+    pub faults: BTreeMap<String, String>,
+    /// False: something is missing, and the same state should be tried again.
+    pub is_whole: bool,
+}
+
+/// See the module's documentation.
+pub struct HostNetworks {
+    tag: String,
+    watch: Watch,
+    /// The machines are not real, so the kernel is left alone.
+    is_fake: bool,
+    /// Away while it works on a thread of its own.
+    kernel: Option<Kernel>,
+    services: Services,
+    balancers: Balancers,
+    reporter: Reporter,
+    metadata: Rc<MetadataService>,
+    peers: Peers,
+}
+
+impl HostNetworks {
+    pub fn new(
+        tag: &str,
+        watch: Watch,
+        is_fake: bool,
+        metadata: Rc<MetadataService>,
+        peers: Peers,
+        reporter: Reporter,
+    ) -> HostNetworks {
+        let service = metadata.clone();
+        let serve: Metadata = Rc::new(move |client: MetadataClient, stream: TcpStream| -> Served {
+            Box::pin(service.clone().serve(client.port, stream))
+        });
+        HostNetworks {
+            tag: tag.to_owned(),
+            watch,
+            is_fake,
+            kernel: None,
+            services: Services::new(tag, serve),
+            balancers: Balancers::new(tag, reporter.clone()),
+            reporter,
+            metadata,
+            peers,
+        }
+    }
+
+    /// Keeps the last known filters in force, without a word from the cloud. It can be repeated.
+    pub async fn start(&mut self) -> anyhow::Result<()> {
+        if !self.is_fake && self.kernel.is_none() {
+            let (tag, watch) = (self.tag.clone(), self.watch.clone());
+            self.kernel = Some(spawn_blocking(move || Kernel::new(&tag)?.watched(watch)).await??);
+        }
+        Ok(())
+    }
+
+    /// Makes them as they are wanted.
+    pub async fn update(&mut self, desired: &DesiredHostState) -> anyhow::Result<Wiring> {
+        self.peers.await_exports().await;
+        self.metadata.update(&desired.servers);
+        let mut plan = desired.network.clone();
+        // No other host can reach this address. A tunnel would only open its UDP port to strangers.
+        plan.address.take_if(|address| address.is_loopback());
+        let balancers = std::mem::take(&mut plan.balancers);
+        self.start().await?;
+        let mut applied = Applied::default();
+        if self.is_fake {
+            balancers
+                .iter()
+                .for_each(|balancer| (self.reporter)(&balancer.id, BalancerReport::as_desired(balancer)));
+        } else if let Some(mut kernel) = self.kernel.take() {
+            self.balancers.retain(&balancers).await;
+            let new = plan.clone();
+            let (done, kernel) = spawn_blocking(move || (kernel.apply(&new), kernel)).await?;
+            self.balancers.update(&plan, balancers, |network| kernel.has_refused(network));
+            self.kernel = Some(kernel);
+            // One broken network must not leave the guests of all others without answers.
+            let served = self.services.update(&plan);
+            applied = done?;
+            if let Err(e) = served {
+                tracing::warn!("{e}");
+                applied.undone.get_or_insert_with(|| e.to_string());
+                for port in plan.ports.iter().filter(|p| !self.services.is_serving(&p.network)) {
+                    applied.faults.entry(port.id.clone()).or_insert_with(|| UNSERVED.to_owned());
+                }
+            }
+        }
+        let wired =
+            plan.ports.into_iter().map(|p| p.id).filter(|id| !applied.faults.contains_key(id)).collect();
+        Ok(Wiring { wired, is_whole: applied.is_whole(), faults: applied.faults })
+    }
+}

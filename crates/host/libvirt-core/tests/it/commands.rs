@@ -1,0 +1,253 @@
+//! Orders on [`Fake`]: the contract, and what goes wrong between.
+
+use libvirt_core::contract::{self, Stage};
+use libvirt_core::xml::{Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Listen, Rbd, Source};
+use libvirt_core::{
+    CopyState, CopyStep, DiskCopy, ErrorNumber, Fake, Fault, FaultProfile, Hidden, Hypervisor, JobTimeouts,
+    Outcome, Report, Secret, SecretKind, State, Stop, VirtCommand,
+};
+use std::time::Duration;
+use uuid::Uuid;
+
+const ID: Uuid = Uuid::from_u128(1);
+const KEY: Uuid = Uuid::from_u128(2);
+const SECOND: Duration = Duration::from_secs(1);
+
+struct World {
+    fake: Fake,
+    now: Duration,
+    ticket: u64,
+    /// All reports, as words.
+    log: Vec<String>,
+}
+
+impl World {
+    fn new(seed: u64, fault_profile: FaultProfile) -> World {
+        let fake = Fake::new(seed, fault_profile, JobTimeouts::default());
+        World { fake, now: Duration::ZERO, ticket: 0, log: Vec::new() }
+    }
+
+    /// Time goes on until the order with this ticket has ended.
+    fn wait(&mut self, ticket: u64) -> Result<Outcome, Fault> {
+        loop {
+            match self.fake.poll(self.now) {
+                Some(report) => {
+                    self.log.push(format!("{:?} {report:?}", self.now));
+                    if let Report::Done(t, result) = report
+                        && t == ticket
+                    {
+                        return result;
+                    }
+                }
+                None => self.now = self.fake.wake_at().expect("the order waits for something"),
+            }
+        }
+    }
+
+    fn give(&mut self, command: VirtCommand) -> u64 {
+        self.ticket += 1;
+        self.fake.submit(self.now, self.ticket, command);
+        self.ticket
+    }
+
+    fn execute(&mut self, command: VirtCommand) -> Result<Outcome, Fault> {
+        let ticket = self.give(command);
+        self.wait(ticket)
+    }
+
+    /// Asks again whatever may pass.
+    fn insist(&mut self, command: VirtCommand) -> Result<Outcome, Fault> {
+        for _ in 0..100 {
+            match self.execute(command.clone()) {
+                // Some orders do not wait for the connection. This one does.
+                Err(Fault::Lost) => drop(self.execute(VirtCommand::Observe)),
+                Err(Fault::Late | Fault::Kept(_)) => {}
+                Err(fault) if fault.is(ErrorNumber::SYSTEM_ERROR) => {}
+                other => return other,
+            }
+        }
+        panic!("{command:?} never ends");
+    }
+
+    fn states(&mut self) -> Vec<State> {
+        match self.insist(VirtCommand::Observe) {
+            Ok(Outcome::Domains(all)) => all.into_iter().map(|d| d.state).collect(),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+fn disk(target: &str, image: &str) -> Disk {
+    let monitors = vec![("::1".to_owned(), 3300)];
+    let rbd = Rbd { image: image.to_owned(), user: "cinder".to_owned(), secret: KEY, monitors };
+    let source = Source::Rbd(rbd);
+    Disk {
+        target: target.to_owned(),
+        bus: "virtio".to_owned(),
+        cdrom: false,
+        source,
+        luks_secret: None,
+        serial: None,
+        options: DiskOptions::default(),
+    }
+}
+
+fn secret() -> Secret {
+    let value = Hidden::new(b"AQBtheKey".to_vec());
+    Secret {
+        uuid: KEY,
+        kind: SecretKind::Ceph,
+        usage: "client.cinder secret".to_owned(),
+        value,
+        on_disk: false,
+    }
+}
+
+fn domain() -> Domain {
+    Domain {
+        name: "instance-00000001".to_owned(),
+        uuid: ID,
+        accelerated: false,
+        memory_mib: 32,
+        vcpus: 1,
+        hardware: Hardware::default(),
+        about: None,
+        disks: vec![disk("vda", "vms/a")],
+        interfaces: Vec::new(),
+        console_log: Some("/tmp/console.log".to_owned()),
+        vnc: Some(Listen::Address("::1".to_owned())),
+        library_path: None,
+    }
+}
+
+fn stage() -> Stage {
+    let (disk, spare) = (disk("vdb", "volumes/b"), disk("vdb", "fast/spare"));
+    Stage { domain: domain(), disk, disk_bytes: 1 << 30, spare, secret: secret() }
+}
+
+/// A host with one domain that runs, and a disk plugged in.
+fn running(fault_profile: FaultProfile) -> World {
+    let mut w = World::new(7, fault_profile);
+    let attach = VirtCommand::Attach(ID, Box::new(Device::Disk(disk("vdb", "volumes/b"))));
+    for command in
+        [VirtCommand::Keep(secret()), VirtCommand::Define(Box::new(domain())), VirtCommand::Start(ID), attach]
+    {
+        assert!(matches!(w.execute(command.clone()), Ok(Outcome::Done)), "{command:?}");
+    }
+    w
+}
+
+#[test]
+fn the_contract_holds_whatever_goes_wrong_between() {
+    for seed in 0..300 {
+        for fault_profile in [FaultProfile::GOOD, FaultProfile::BAD] {
+            let mut w = World::new(seed, fault_profile);
+            let result = contract::check(&stage(), &mut |command| w.insist(command));
+            assert_eq!(result, Ok(()), "seed {seed}, {fault_profile:?}\n{}", w.log.join("\n"));
+        }
+    }
+}
+
+#[test]
+fn a_seed_repeats_itself() {
+    let log = |seed| {
+        let mut w = World::new(seed, FaultProfile::BAD);
+        contract::check(&stage(), &mut |command| w.insist(command)).expect("the contract");
+        w.log
+    };
+    assert_eq!(log(5), log(5));
+    assert_ne!(log(5), log(6));
+}
+
+#[test]
+fn a_deaf_guest_is_asked_eight_times_and_keeps_its_disk() {
+    let mut w = running(FaultProfile { deaf: 1000, ..FaultProfile::GOOD });
+    let began = w.now;
+    let name = DeviceName::Disk("vdb".to_owned());
+    let kept = w.execute(VirtCommand::Detach(ID, name.clone()));
+    assert!(matches!(&kept, Err(Fault::Kept(n)) if *n == name), "{kept:?}");
+    assert!((SECOND * 160..SECOND * 165).contains(&(w.now - began)), "{:?}", w.now - began);
+    // Pressing reset makes the machine give it up, and then there is nothing to do.
+    assert!(w.execute(VirtCommand::Reset(ID)).is_ok());
+    assert!(w.execute(VirtCommand::Detach(ID, name)).is_ok());
+}
+
+#[test]
+fn a_deaf_guest_is_stopped_when_its_time_is_over() {
+    let mut w = running(FaultProfile { deaf: 1000, ..FaultProfile::GOOD });
+    let began = w.now;
+    assert!(w.execute(VirtCommand::Stop(ID, Stop::Guest(SECOND * 60))).is_ok());
+    assert!((SECOND * 60..SECOND * 62).contains(&(w.now - began)), "{:?}", w.now - began);
+    assert_eq!(w.states(), [State::Off]);
+    // One that hears needs two seconds at most.
+    let mut w = running(FaultProfile::GOOD);
+    let began = w.now;
+    assert!(w.execute(VirtCommand::Stop(ID, Stop::Guest(SECOND * 60))).is_ok());
+    assert!(w.now - began < SECOND * 3, "{:?}", w.now - began);
+}
+
+#[test]
+fn an_order_lives_through_a_power_cut() {
+    let mut w = running(FaultProfile::GOOD);
+    let detach = w.give(VirtCommand::Detach(ID, DeviceName::Disk("vdb".to_owned())));
+    w.fake.power_cut(w.now);
+    assert!(w.wait(detach).is_ok());
+    assert!(w.log.iter().any(|l| l.contains("Lost")) && w.log.iter().any(|l| l.contains("Connected")));
+    assert_eq!(w.states(), [State::Off]);
+    // Secrets in memory went with the power.
+    assert!(w.execute(VirtCommand::Start(ID)).is_err_and(|f| f.is(ErrorNumber::NO_SECRET)));
+}
+
+#[test]
+fn keys_are_in_no_log_and_no_error() {
+    let command = format!("{:?}", VirtCommand::Keep(secret()));
+    let bytes = format!("{:?}", b"AQBtheKey");
+    assert!(!command.contains("AQB") && !command.contains(bytes.trim_matches(['[', ']'])), "{command}");
+}
+
+#[test]
+fn the_fake_copies_disks_as_the_contract_says() {
+    for (seed, fault_profile) in [(1, FaultProfile::GOOD), (2, FaultProfile::BAD)] {
+        let mut w = World::new(seed, FaultProfile { call: Duration::from_millis(200), ..fault_profile });
+        assert_eq!(contract::check_copies(&stage(), &mut |command| w.insist(command)), Ok(()));
+    }
+}
+
+fn copy(to: &str, step: CopyStep) -> VirtCommand {
+    VirtCommand::Copy(ID, Box::new(DiskCopy { from: "volumes/b".to_owned(), to: disk("vdb", to), step }))
+}
+
+#[test]
+fn a_copy_takes_the_place_of_one_that_nobody_has_cancelled() {
+    let mut w = running(FaultProfile::GOOD);
+    w.execute(copy("fast/stale", CopyStep::Start)).unwrap();
+    assert_eq!(w.execute(copy("fast/new", CopyStep::Pivot)).unwrap(), Outcome::Copy(CopyState::NoJob));
+    w.execute(copy("fast/new", CopyStep::Start)).unwrap();
+    while w.execute(copy("fast/new", CopyStep::Pivot)).unwrap() != Outcome::Copy(CopyState::Pivoted) {}
+    assert_eq!(w.fake.take_pivots(), [("volumes/b".to_owned(), "fast/new".to_owned())]);
+}
+
+#[test]
+fn a_guest_whose_pivot_libvirt_has_forgotten_does_not_go_on() {
+    let mut ends = Vec::new();
+    for seed in 0..8 {
+        let mut w = running(FaultProfile::GOOD);
+        while w.execute(copy("fast/new", CopyStep::Start)).unwrap() != Outcome::Copy(CopyState::Converged) {}
+        let ticket = w.give(copy("fast/new", CopyStep::Pivot));
+        // The job is asked to pivot some calls after the pause, and takes its time then.
+        while w.fake.machines()[&ID].state != State::Paused {
+            w.now = w.fake.wake_at().unwrap();
+            while w.fake.poll(w.now).is_some() {}
+        }
+        w.now += Duration::from_millis(200);
+        while w.fake.poll(w.now).is_some() {}
+        (0..=seed).for_each(|_| w.fake.restart_daemon(w.now));
+        ends.push((w.wait(ticket).unwrap(), w.fake.machines()[&ID].state));
+    }
+    let (forgotten, known) =
+        ((Outcome::Copy(CopyState::Off), State::Off), (Outcome::Copy(CopyState::Pivoted), State::Paused));
+    assert!(
+        ends.contains(&forgotten) && ends.iter().all(|end| *end == forgotten || *end == known),
+        "{ends:?}"
+    );
+}

@@ -1,0 +1,50 @@
+//! [`ManagerEffects`]: everything that the manager wants others to do.
+
+use crate::rbd::WorkerRequest;
+use command::Answer;
+use messages::Message;
+use serde_json::{Value, json};
+use types::{OsdId, PgId};
+
+/// Everything that the manager wants done.
+#[derive(Default)]
+pub struct ManagerEffects {
+    /// Commands for the monitors, as JSON; all in one change.
+    pub mon_commands: Vec<Value>,
+    /// The answer to the command in hand is the monitors' answer to this one (as with `osd purge`, which
+    /// becomes `osd purge-actual`).
+    pub answered_by: Option<Value>,
+    /// Messages to OSDs that have a session with the manager.
+    pub to_osds: Vec<(OsdId, Message)>,
+    /// Sessions to end, with the reason for the log file.
+    pub close: Vec<(u64, String)>,
+    /// PGs that an OSD reported as created.
+    pub created: Vec<PgId>,
+    /// Orders to the worker, which has a client of the OSDs.
+    pub jobs: Vec<WorkerRequest>,
+    /// Answers to commands that came as [`crate::Asked`], by their token. They wait for the wishes.
+    pub answers: Vec<(u64, Answer)>,
+}
+
+impl ManagerEffects {
+    /// Wishes that an option of a module has this value: `mgr/balancer/mode`.
+    pub(crate) fn set_option(&mut self, name: &str, value: &str) {
+        self.mon_commands.push(json!({"prefix": "config set", "who": "mgr", "name": name, "value": value}));
+    }
+    /// Wishes that the option has its default again.
+    pub(crate) fn remove_option(&mut self, name: &str) {
+        self.mon_commands.push(json!({"prefix": "config rm", "who": "mgr", "name": name}));
+    }
+    /// Wishes that a pool's variable has this value.
+    pub(crate) fn set_pool(&mut self, pool: &str, var: &str, value: &str) {
+        self.mon_commands.push(json!({"prefix": "osd pool set", "pool": pool, "var": var, "val": value}));
+    }
+    /// Wishes that the key store has this value.
+    pub(crate) fn set_key(&mut self, key: &str, value: &str) {
+        self.mon_commands.push(json!({"prefix": "config-key set", "key": key, "val": value}));
+    }
+    /// Wishes that the key store does not have the key any more.
+    pub(crate) fn remove_key(&mut self, key: &str) {
+        self.mon_commands.push(json!({"prefix": "config-key rm", "key": key}));
+    }
+}

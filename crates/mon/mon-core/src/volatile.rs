@@ -1,0 +1,40 @@
+//! [`VolatileState`]: what one process sees besides the committed state.
+
+use crate::event::SessionId;
+use crate::mon::probes::Probes;
+use crate::osd::Stalls;
+use crate::session::Session;
+use crate::state::View;
+use mgr_core::Manager;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use types::Utime;
+use types::servicemap::ServiceMap;
+
+/// See the module's documentation. Only the leader gets the reports of daemons, and looks at the other
+/// members.
+pub struct VolatileState {
+    /// The manager's role, with what daemons report.
+    pub manager: Manager,
+    /// The members of the quorum, as the leader sees them.
+    pub(crate) probes: Probes,
+    /// OSDs whose disks do not answer.
+    pub(crate) stalls: Stalls,
+    /// The newest format level that each other monitor read when it last connected.
+    pub(crate) announced: BTreeMap<String, u16>,
+    /// Sessions with this monitor.
+    pub sessions: BTreeMap<SessionId, Session>,
+    /// Since when a proposal has been in flight, and how many changes wait.
+    pub(crate) unproposed: Option<(Utime, u64)>,
+}
+
+impl VolatileState {
+    /// The services that registered with the manager, whoever that is.
+    pub(crate) fn service_map<'a>(&'a self, v: &'a View) -> Cow<'a, ServiceMap> {
+        match (v.mgr.external, v.mgr.report()) {
+            (false, _) => Cow::Borrowed(self.manager.service_map()),
+            (true, Some(r)) => Cow::Borrowed(&r.services),
+            (true, None) => Cow::Owned(ServiceMap::default()),
+        }
+    }
+}
