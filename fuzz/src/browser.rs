@@ -46,7 +46,9 @@ impl Site for Probe {
         let form = Form::new(visit, "Send", fields);
         let names = FIELDS.into_iter().chain(["q", "sort", "dir", "marker"]);
         let values = names.flat_map(|name| visit.values(name).into_iter().map(move |v| (name, v.to_owned())));
-        let (session, next, values) = (visit.session.clone(), visit.next(), values.collect());
+        let session = visit.session.clone();
+        let next = visit.next();
+        let values = values.collect();
         self.received.replace(Some(Received { session, form: form.clone(), next, values }));
         Ok(match &self.login {
             Some(session) => Response::Login(session.clone(), visit.next()),

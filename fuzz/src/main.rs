@@ -158,7 +158,8 @@ fn cpu_time() -> Duration {
 /// inputs.
 fn watch(running: Arc<AtomicU64>, name: &'static str) {
     std::thread::spawn(move || {
-        let (mut number, mut since) = (0, Duration::ZERO);
+        let mut number = 0;
+        let mut since = Duration::ZERO;
         loop {
             std::thread::sleep(Duration::from_millis(500));
             let now = running.load(Ordering::Relaxed);

@@ -11,7 +11,8 @@ pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let _ = (check_ssh(&text), check_x509(&text));
     let Some(space) = data.iter().position(|byte| *byte == b' ') else { return };
-    let (name, bytes) = (String::from_utf8_lossy(&data[..space]), &data[space + 1..]);
+    let name = String::from_utf8_lossy(&data[..space]);
+    let bytes = &data[space + 1..];
     let ssh = |bytes: &[u8]| check_ssh(&format!("{name} {}", STANDARD.encode(bytes)));
     let x509 = |bytes: &[u8]| {
         check_x509(&format!(
@@ -29,7 +30,8 @@ pub fn run(data: &[u8]) {
 /// A key of each type and a certificate, as bytes and as text.
 pub fn samples() -> Vec<Vec<u8>> {
     let text = |file| String::from_utf8(golden("cloud/cloud-compute", file).concat()).expect("golden text");
-    let (keys, certificate) = (text("authorized_keys"), text("certificate.pem"));
+    let keys = text("authorized_keys");
+    let certificate = text("certificate.pem");
     let of_key = |key: &str| {
         let name = key.split(' ').next().unwrap_or_default();
         [name.as_bytes(), b" ", &ssh_bytes(key).expect("a golden key")].concat()

@@ -38,7 +38,8 @@ fn stores(data: &[u8]) -> Option<Vec<(Superblock, MemStore)>> {
     while let [flags, epoch, a, b, more @ ..] = rest {
         let (bytes, more) = more.split_at(usize::from(u16::from_le_bytes([*a, *b])).min(more.len()));
         rest = more;
-        let (inc, epoch) = (flags & INC != 0, Epoch(u32::from(*epoch)));
+        let inc = flags & INC != 0;
+        let epoch = Epoch(u32::from(*epoch));
         let data = match (flags & AS_IT_IS != 0, inc) {
             (true, _) => Bytes::copy_from_slice(bytes),
             (false, true) => without_full_crc(bytes),

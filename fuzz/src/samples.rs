@@ -112,8 +112,10 @@ pub fn messages() -> Vec<Vec<u8>> {
         let u32_at =
             |at: usize| u32::from_le_bytes([file[at], file[at + 1], file[at + 2], file[at + 3]]) as usize;
         let Some(index) = messages::registry::KNOWN.iter().position(|k| *k == u16_at(0)) else { continue };
-        let (front, middle) = (26 + u32_at(14), 26 + u32_at(14) + u32_at(18));
-        let (front, data) = (&file[26..front], &file[middle..]);
+        let front = 26 + u32_at(14);
+        let middle = 26 + u32_at(14) + u32_at(18);
+        let front = &file[26..front];
+        let data = &file[middle..];
         let whole = front.len() + data.len();
         // The cut is a share of 255: exact when there is no data, close otherwise.
         let cut = if data.is_empty() { 255 } else { (front.len() * 255).div_ceil(whole.max(1)).min(255) };
@@ -247,7 +249,8 @@ pub fn transactions() -> Vec<Vec<u8>> {
 
 /// Everything that a store writes: superblocks, journal records, pages of the index.
 pub fn store_writes() -> Vec<Vec<u8>> {
-    let (data, journal) = (64 << 20, 16 << 20);
+    let data = 64 << 20;
+    let journal = 16 << 20;
     let device = SimDevice::new(data, journal);
     let mut out = Vec::new();
     let mut note = |steps: &[IoStep]| {
@@ -314,7 +317,9 @@ pub fn journal_bodies() -> Vec<Vec<u8>> {
         .into_iter()
         .filter(|r| r.starts_with(&magic))
         .map(|r| {
-            let (txns, meta, payload) = (u32_at(&r, 48), u32_at(&r, 52), u32_at(&r, 56));
+            let txns = u32_at(&r, 48);
+            let meta = u32_at(&r, 52);
+            let payload = u32_at(&r, 56);
             [&[txns as u8, meta as u8, (meta >> 8) as u8], &r[64..64 + meta + payload]].concat()
         })
         .collect()

@@ -308,7 +308,8 @@ fn classes(data: &[u8]) {
 fn transactions(data: &[u8]) {
     let [a, b, rest @ ..] = data else { return };
     let cut = usize::from(u16::from_le_bytes([*a, *b])).min(rest.len());
-    let (meta, payload) = (Bytes::copy_from_slice(&rest[..cut]), Bytes::copy_from_slice(&rest[cut..]));
+    let meta = Bytes::copy_from_slice(&rest[..cut]);
+    let payload = Bytes::copy_from_slice(&rest[cut..]);
     let Ok(once) = objstore::Transaction::decode_split(&meta, &payload) else { return };
     let (meta, payload) = once.encode_split();
     let again = objstore::Transaction::decode_split(&meta, &payload.concat().into());

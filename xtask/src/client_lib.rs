@@ -36,7 +36,8 @@ pub fn build(profile: Profile) -> anyhow::Result<PathBuf> {
 }
 
 fn link(from: &Path, to: &Path) -> anyhow::Result<()> {
-    let (from, to) = (from.to_string_lossy(), to.to_string_lossy());
+    let from = from.to_string_lossy();
+    let to = to.to_string_lossy();
     let map = format!("-Wl,--version-script={}", root().join("crates/client/capi/client.map").display());
     run(
         "cc",

@@ -71,7 +71,8 @@ impl Script {
     /// All scripts, by name. A `lib.sh` is none.
     pub fn all() -> anyhow::Result<Vec<Script>> {
         let top = util::root().join("tests/clients");
-        let (mut folders, mut names) = (vec![top.clone()], Vec::new());
+        let mut folders = vec![top.clone()];
+        let mut names = Vec::new();
         while let Some(folder) = folders.pop() {
             for entry in fs::read_dir(folder)? {
                 let path = entry?.path();

@@ -149,7 +149,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut path = |flag: &'static str| -> anyhow::Result<Option<PathBuf>> {
         util::take_value(&mut args, flag)?.map(|p| Path::new(&p).canonicalize().context(flag)).transpose()
     };
-    let (binary, client_lib) = (path("--binary")?, path("--client-lib")?);
+    let binary = path("--binary")?;
+    let client_lib = path("--client-lib")?;
     ensure!(
         args.is_empty(),
         "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {args:?})"

@@ -55,7 +55,8 @@ pub fn soak(args: &[String]) -> anyhow::Result<()> {
     let mut number = |flag: &'static str, default: u64| {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |text| text.parse().context(flag))
     };
-    let (seed, minutes) = (number("--seed", 1)?, number("--minutes", 60)?);
+    let seed = number("--seed", 1)?;
+    let minutes = number("--minutes", 60)?;
     anyhow::ensure!(args.is_empty(), "usage: cargo xtask soak [--seed N] [--minutes N]");
     let mut script = lab(&["soak".to_owned()])?;
     script.env("SOAK_SEED", seed.to_string()).env("SOAK_MINUTES", minutes.to_string());

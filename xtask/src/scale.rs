@@ -199,7 +199,8 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
     util::progress(&format!("up after {boot_ms:.0} ms; pools with {pgs} PGs"));
     let start = Instant::now();
     for (n, size) in pools(pgs).into_iter().enumerate() {
-        let (name, size) = (format!("p{n}"), size.to_string());
+        let name = format!("p{n}");
+        let size = size.to_string();
         c.quiet("ceph", &["osd", "pool", "create", &name, &size, &size, "replicated", "hosts"])?;
         c.quiet("ceph", &["osd", "pool", "application", "enable", &name, "rbd"])?;
     }
@@ -237,7 +238,8 @@ fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -
         ),
         ("`osd unset noout`", json!({ "prefix": "osd unset", "key": "noout" })),
     ] {
-        let (before, log) = (usage(c)?, logged(c)?);
+        let before = usage(c)?;
+        let log = logged(c)?;
         let a = crowd.send(&json!({ "do": "change", "command": command }))?;
         let cpu_ms = usage(c)?.cpu_ms - before.cpu_ms;
         settle(&mut crowd, osds, pgs)?;
@@ -366,7 +368,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
     };
-    let (osds, pgs) = (value("--osds", FULL.0)?, value("--pgs", FULL.1)?);
+    let osds = value("--osds", FULL.0)?;
+    let pgs = value("--pgs", FULL.1)?;
     let seconds = value("--seconds", 30)? as u64;
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     ensure!(args.is_empty() && osds >= 10 && pgs > 0 && seconds > 0, USAGE);

@@ -37,7 +37,8 @@ impl Cloud {
     pub fn new(name: &str, program: &Path, up: &[&str], down: &[&str]) -> anyhow::Result<Cloud> {
         let dir = util::root().join("target").join(name);
         let word = |w: &&str| if *w == "DIR" { dir.display().to_string() } else { (*w).to_owned() };
-        let (up, down) = (up.iter().map(word).collect(), down.iter().map(word).collect());
+        let up = up.iter().map(word).collect();
+        let down = down.iter().map(word).collect();
         let cloud = Cloud { dir, program: program.to_owned(), up, down };
         if cloud.dir.exists() {
             // (The last run may have ended before there was a cloud.)
@@ -57,7 +58,8 @@ impl Cloud {
     /// Starts it for the first time, while a client asks for a token.
     fn start(&self) -> anyhow::Result<Figures> {
         let mut client = Command::new(SCRIPT).arg("wait").arg(self.dir.join("openrc")).spawn()?;
-        let (pid, start) = (client.id(), Instant::now());
+        let pid = client.id();
+        let start = Instant::now();
         let token = std::thread::spawn(move || client.wait().map(|status| (status, start.elapsed())));
         let up = self.run(&self.up);
         let all = start.elapsed();
@@ -121,7 +123,8 @@ fn ours(loligo: &Path) -> anyhow::Result<Figures> {
 fn stock(loligo: &Path, script: &Path) -> anyhow::Result<Figures> {
     util::run(&script.to_string_lossy(), &["install"])?;
     let cluster = Cluster::fresh_of(Kind::Loligo, loligo.to_owned(), "bench-zed-storage", 3)?;
-    let (conf, port) = (cluster.conf().display().to_string(), util::free_ports(12)?.to_string());
+    let conf = cluster.conf().display().to_string();
+    let port = util::free_ports(12)?.to_string();
     let cloud = Cloud::new("bench-zed", script, &["up", &conf, "DIR", &port], &["down", "DIR"])?;
     Ok([cloud.start()?, cloud.measure()?].concat())
 }
@@ -174,7 +177,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut path = |flag| -> anyhow::Result<Option<PathBuf>> {
         util::take_value(&mut args, flag)?.map(|p| fs::canonicalize(&p).context(p)).transpose()
     };
-    let (script, loligo) = (path("--stock-script")?, path("--loligo")?);
+    let script = path("--stock-script")?;
+    let loligo = path("--loligo")?;
     ensure!(args.is_empty(), USAGE);
     let loligo = loligo.map_or_else(|| Profile::Dist.loligo(), Ok)?;
     let ours = ours(&loligo)?;

@@ -28,7 +28,8 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
         "| cold job | IOPS {name} | IOPS loligo | times | p99 us {name} | p99 us loligo | loligo's device reads per operation | its bytes, times those asked for |\n|---|---|---|---|---|---|---|---|\n"
     );
     for (job, _) in JOBS {
-        let ([other_iops, other_p99], [iops, p99, reads, bytes]) = (other.of(job), ours.of(job));
+        let [other_iops, other_p99] = other.of(job);
+        let [iops, p99, reads, bytes] = ours.of(job);
         let times = iops / other_iops;
         text += &format!(
             "| {job} | {other_iops:.0} | {iops:.0} | {times:.2} | {other_p99:.0} | {p99:.0} | {reads:.1} | {bytes:.2} |\n"

@@ -23,13 +23,14 @@ const PRINTED: [&str; 3] = ["randwrite-4k-q1", "degraded-randread-4k-q32", "degr
 
 fn one_round(subject: &Subject, (k, m): (usize, usize), seconds: u64) -> anyhow::Result<String> {
     let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", k + m)?;
-    let (program, stock) = (subject.program.to_string_lossy(), util::root().join("tests/bench/stock.sh"));
+    let program = subject.program.to_string_lossy();
+    let stock = util::root().join("tests/bench/stock.sh");
     let start: &[&str] = match subject.kind {
         Kind::Loligo => &[&program, "up", "--no-wait", "--dir"],
         Kind::Stock => &[&stock.to_string_lossy(), "start"],
     };
-    let (numbers, dir) =
-        ([k as u64, m as u64, seconds].map(|n| n.to_string()), cluster.dir.display().to_string());
+    let numbers = [k as u64, m as u64, seconds].map(|n| n.to_string());
+    let dir = cluster.dir.display().to_string();
     let args = [&numbers.each_ref().map(String::as_str), start, &[&dir]].concat();
     run_script(&mut cluster, "erasure.sh", &args, None, Duration::from_secs(600 + 24 * seconds))
 }
@@ -37,7 +38,8 @@ fn one_round(subject: &Subject, (k, m): (usize, usize), seconds: u64) -> anyhow:
 /// The aims' jobs on a pool of three copies.
 fn replicated_round(subject: &Subject, seconds: u64) -> anyhow::Result<String> {
     let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
-    let (seconds_text, limit) = (seconds.to_string(), Duration::from_secs(120 + 4 * seconds));
+    let seconds_text = seconds.to_string();
+    let limit = Duration::from_secs(120 + 4 * seconds);
     let jobs = JUDGED.iter().filter(|(.., aim)| aim.is_some());
     jobs.map(|(job, ..)| run_script(&mut cluster, "load.sh", &["", &seconds_text, job], None, limit))
         .collect()
@@ -46,7 +48,8 @@ fn replicated_round(subject: &Subject, seconds: u64) -> anyhow::Result<String> {
 /// Adds the rows and the aims of one code.
 fn compare(code: &str, stock: &Lines, ours: &Lines, report: &mut Report) {
     for job in JUDGED.iter().map(|(job, ..)| job).chain(&PRINTED) {
-        let ([stock_iops, .., stock_cpu], [iops, .., cpu]) = (stock.of::<5>(job), ours.of::<5>(job));
+        let [stock_iops, .., stock_cpu] = stock.of::<5>(job);
+        let [iops, .., cpu] = ours.of::<5>(job);
         let times = iops / stock_iops;
         report.tables += &format!(
             "| {code} | {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_cpu:.0} | {cpu:.0} |\n"
@@ -70,7 +73,8 @@ fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
     const ISAL: &str = "target/isal_speed";
     util::run("cc", &["-O2", "-Wall", "-Wextra", "-o", ISAL, "tests/bench/isal_speed.c", "-lisal"])?;
     let example = ["run", "--locked", "--release", "--package", "ec", "--example", "ec_speed"];
-    let (mut isal, mut ours) = (Lines::default(), Lines::default());
+    let mut isal = Lines::default();
+    let mut ours = Lines::default();
     for _ in 0..rounds {
         isal.add(&speeds(&output_of(ISAL, &[])))?;
         ours.add(&speeds(&output_of("cargo", &example)))?;
@@ -116,7 +120,8 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         "\n| seconds to recover one OSD's shards of 1 GiB | stock | loligo |\n|---|---|---|\n".to_owned();
     for ((k, m), [stock, ours]) in CODES.into_iter().zip(&all) {
         compare(&format!("{k}+{m}"), stock, ours, &mut report);
-        let [[stock], [ours]] = [stock.of("recovery"), ours.of("recovery")];
+        let [stock] = stock.of("recovery");
+        let [ours] = ours.of("recovery");
         recovery += &format!("| {k}+{m} | {stock:.1} | {ours:.1} |\n");
     }
     report.tables += &recovery;

@@ -171,7 +171,8 @@ impl<'a> Mds<'a> {
 
     /// Runs the load, and returns its operations and seconds.
     fn load(&self, operation: &str, dir: &str, sharing: &str, files: u64) -> anyhow::Result<(f64, f64)> {
-        let (out, err) = (self.cluster.dir.join("load.out"), self.cluster.dir.join("load.err"));
+        let out = self.cluster.dir.join("load.out");
+        let err = self.cluster.dir.join("load.err");
         let mut load = self.cluster.command(&self.cluster.dir.join("fs_load").to_string_lossy());
         load.args([self.name, operation, dir, sharing, &files.to_string(), &MOUNTS.to_string()]);
         load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
@@ -238,7 +239,8 @@ fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Ve
     // The OSD notices that its file has grown.
     let block = fs::File::options().write(true).open(cluster.dir.join("osd/ceph-0/block"))?;
     block.set_len(block.metadata()?.len() + kinds.len() as u64 * sizes.inodes * OSD_BYTES_PER_INODE)?;
-    let (mut sides, mut empty_bytes) = (Vec::new(), Vec::new());
+    let mut sides = Vec::new();
+    let mut empty_bytes = Vec::new();
     for kind in kinds {
         make_file_system(cluster, kind.name(), sizes.inodes)?;
         let mds = Mds::start(cluster, *kind, kind.name())?;
@@ -266,7 +268,8 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
         "| cached inodes: job | stock, a second | loligo, a second | times | stock's MDS, CPU us/op | ours | times less |\n\
          |---|---|---|---|---|---|---|\n",
     );
-    let (rate, cpu) = (|sample: &Sample| sample.per_second, |sample: &Sample| sample.cpu_us_per_op);
+    let rate = |sample: &Sample| sample.per_second;
+    let cpu = |sample: &Sample| sample.cpu_us_per_op;
     let jobs = || stock.jobs.iter().zip(&ours.jobs);
     for (s, o) in jobs() {
         text += &format!(
@@ -308,7 +311,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         ensure!(count > 0 && count % step == 0, "{flag} must be a multiple of {step}");
         Ok(count)
     };
-    let (files, rounds) = (count("--files", 6000, MOUNTS)?, count("--rounds", ROUNDS as u64, 1)?);
+    let files = count("--files", 6000, MOUNTS)?;
+    let rounds = count("--rounds", ROUNDS as u64, 1)?;
     let sizes = Sizes { files, rounds, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
     let only = util::take_value(&mut args, "--only")?;
     let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
@@ -321,7 +325,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let all = measure(&cluster, &kinds, sizes).inspect_err(|_| cluster.keep())?;
     let [stock, ours] = &all[..] else { return Ok(()) };
     let tables = compare(stock, ours);
-    let (machine, build) = (machine(), profile.name());
+    let machine = machine();
+    let build = profile.name();
     let flags = format!("--files {files} --rounds {rounds}");
     let text = format!("Measured on {machine}. loligo's `{build}` build, `{flags}`.\n\n{tables}");
     println!("\n{text}");

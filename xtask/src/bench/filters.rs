@@ -50,7 +50,9 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     ensure!(output.status.success(), "tests/bench/filters.py has failed");
     let output = String::from_utf8(output.stdout)?;
 
-    let (machine, build, [few, many]) = (machine(), profile.name(), PORTS);
+    let machine = machine();
+    let build = profile.name();
+    let [few, many] = PORTS;
     let mut text = format!("Measured on {machine}. loligo's `{build}` build, `--rounds {rounds}`.\n\n");
     text += &format!("| ms | {few} ports | {many} ports |\n|---|---|---|\n");
     let mut checks = Vec::new();

@@ -24,7 +24,8 @@ const WORN: &str = "worn-seqread-4m-q4";
 fn one_round(subject: &Subject, layout: &str, seconds: u64) -> anyhow::Result<String> {
     let mut cluster =
         Cluster::fresh_of(subject.kind, subject.program.clone(), &format!("bench-{layout}"), 0)?;
-    let (program, seconds_text) = (subject.program.to_string_lossy(), seconds.to_string());
+    let program = subject.program.to_string_lossy();
+    let seconds_text = seconds.to_string();
     let osd: &[&str] = if subject.kind == Kind::Stock { &["ceph-osd"] } else { &[&program, "osd"] };
     let limit = Duration::from_secs(900 + 60 * seconds);
     run_script(&mut cluster, "hard_disk.py", &[&[layout, &seconds_text], osd].concat(), None, limit)
@@ -33,7 +34,8 @@ fn one_round(subject: &Subject, layout: &str, seconds: u64) -> anyhow::Result<St
 fn table(stock: &Lines, ours: &Lines) -> String {
     let mut text = "| job | IOPS stock | IOPS loligo | times | p99 ms stock | p99 ms loligo | jumps per operation, stock | loligo |\n|---|---|---|---|---|---|---|---|\n".to_owned();
     for job in JOBS.iter().chain(&[WORN]) {
-        let ([stock_iops, stock_p99, stock_jumps], [iops, p99, jumps]) = (stock.of(job), ours.of(job));
+        let [stock_iops, stock_p99, stock_jumps] = stock.of(job);
+        let [iops, p99, jumps] = ours.of(job);
         let times = iops / stock_iops;
         text += &format!(
             "| {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_p99:.0} | {p99:.0} | {stock_jumps:.2} | {jumps:.2} |\n"
@@ -43,7 +45,8 @@ fn table(stock: &Lines, ours: &Lines) -> String {
     for (line, name) in
         [("rest", "the rest after the aging"), ("crash", "from a crash under load until it is up")]
     {
-        let [[stock], [ours]] = [stock.of(line), ours.of(line)];
+        let [stock] = stock.of(line);
+        let [ours] = ours.of(line);
         text += &format!("| {name} | {stock:.1} | {ours:.1} |\n");
     }
     text

@@ -70,7 +70,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut number = |flag, default| -> anyhow::Result<u64> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)
     };
-    let (seconds, rounds) = (number("--seconds", 2)?, number("--rounds", ROUNDS as u64)?);
+    let seconds = number("--seconds", 2)?;
+    let rounds = number("--rounds", ROUNDS as u64)?;
     ensure!(args.is_empty() && seconds > 0 && rounds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::ISCSI_LOAD].concat())?;
     let profile = Profile::Dist.unless_chosen()?;

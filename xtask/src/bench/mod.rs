@@ -442,7 +442,8 @@ mod tests {
 
     #[test]
     fn ratios_say_how_many_times_better_we_are() {
-        let (stock, ours) = (figures(100.0, 50.0, 600.0), figures(400.0, 25.0, 100.0));
+        let stock = figures(100.0, 50.0, 600.0);
+        let ours = figures(400.0, 25.0, 100.0);
         assert_eq!(ratio(Of::Iops, ours, stock), 4.0);
         assert_eq!(ratio(Of::CpuPerOp, ours, stock), 6.0);
         assert_eq!(ratio(Of::Latency, ours, stock), 2.0);

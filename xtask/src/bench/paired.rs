@@ -124,7 +124,8 @@ mod tests {
 
     #[test]
     fn the_same_speed_for_more_cpu_time_is_a_regression() {
-        let (baseline, mut ours) = (runs(&[100]), runs(&[100]));
+        let baseline = runs(&[100]);
+        let mut ours = runs(&[100]);
         ours[1].1.cpu_us_per_op = 1.2;
         let error = verdict::ensure_no_loss(&checks(&baseline, &ours)).unwrap_err().to_string();
         assert!(error.contains("randwrite-4k-q1: OSD CPU per operation") && !error.contains(';'), "{error}");

@@ -41,7 +41,8 @@ fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
         Kind::Loligo => load.arg(&c.loligo).args(["up", "--no-wait", "--dir"]).arg(&c.dir),
         Kind::Stock => load.args(["tests/bench/stock.sh", "start"]).arg(&c.dir),
     };
-    let (out, err) = (c.dir.join("load.out"), c.dir.join("load.err"));
+    let out = c.dir.join("load.out");
+    let err = c.dir.join("load.err");
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
     let figures = util::run_limited(&mut load, LIMIT).and_then(|()| parse(&fs::read_to_string(&out)?));
     figures.with_context(|| {
@@ -51,8 +52,11 @@ fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
 }
 
 fn row(kind: Kind, f: &Figures) -> String {
-    let (before, during) = (f.p99_before_ms, f.p99_during_ms);
-    let (job, name, times) = (&f.job, kind.name(), during / before);
+    let before = f.p99_before_ms;
+    let during = f.p99_during_ms;
+    let job = &f.job;
+    let name = kind.name();
+    let times = during / before;
     format!("| {job} | {name} | {before:.1} | {during:.1} | {times:.1} | {:.1} |\n", f.seconds)
 }
 

@@ -15,14 +15,16 @@ pub fn run_script(
     client_lib: Option<&Path>,
     limit: Duration,
 ) -> anyhow::Result<String> {
-    let (out, err) = (cluster.dir.join("load.out"), cluster.dir.join("load.err"));
+    let out = cluster.dir.join("load.out");
+    let err = cluster.dir.join("load.err");
     let mut load = cluster.command(if script.ends_with(".py") { "/usr/bin/python3" } else { "bash" });
     load.arg(util::root().join("tests/bench").join(script)).args(args).current_dir(&cluster.dir);
     load.env("CLIENT_LIB", client_lib.unwrap_or(Path::new("")));
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
     if let Err(e) = util::run_limited(&mut load, limit) {
         cluster.keep();
-        let (name, output) = (cluster.kind.name(), util::tail(&err, 10));
+        let name = cluster.kind.name();
+        let output = util::tail(&err, 10);
         anyhow::bail!("{script} on {name}: {e:#}\n{output}{}", cluster.log_tails(15));
     }
     Ok(fs::read_to_string(&out)?)

@@ -42,7 +42,8 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
     for (name, _) in env::vars().filter(|(name, _)| NOT_INHERITED.iter().any(|n| name.starts_with(n))) {
         run.env_remove(name);
     }
-    let (start, before) = (Instant::now(), busy()?);
+    let start = Instant::now();
+    let before = busy()?;
     util::with_heartbeat(&format!("testing {commit}"), || util::run_logged(run, &log, LIMIT))?;
     let figures = [start.elapsed().as_secs_f64() / 60.0, busy()? - before];
     fs::remove_dir_all(CLONE)?;
@@ -53,7 +54,8 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask bench --short-tier");
     let last = releases::find("last")?.context("there is no release")?;
-    let (ours, theirs) = (measure(&git::head()?)?, measure(&last.commit)?);
+    let ours = measure(&git::head()?)?;
+    let theirs = measure(&last.commit)?;
     let mut text = format!("Measured on {}.\n\n| | minutes | CPU minutes |\n|---|---|---|\n", machine());
     for (name, [wall, cpu]) in [(last.number.as_str(), theirs), ("today", ours)] {
         text += &format!("| {name} | {wall:.1} | {cpu:.1} |\n");

@@ -367,7 +367,8 @@ fn features(selection: &[&str]) -> BTreeSet<String> {
 
 /// Features that `workspace-hack` lacks: the edit loop would build those crates, and all above them, again.
 fn check_features(problems: &mut Vec<String>) {
-    let (all, ours) = (features(&["--workspace"]), features(&["--package", "workspace-hack"]));
+    let all = features(&["--workspace"]);
+    let ours = features(&["--package", "workspace-hack"]);
     if all.is_empty() {
         problems.push("cargo tree printed no features".to_owned());
     }

@@ -55,7 +55,9 @@ impl Run {
 
     /// Fills the cloud up to so many servers, and measures the last ones.
     fn stage(&mut self, servers: usize) -> anyhow::Result<Vec<Figure>> {
-        let (first, last, mut fill_ms) = (self.projects, servers / SERVERS_PER_PROJECT - 1, 0.0);
+        let first = self.projects;
+        let last = servers / SERVERS_PER_PROJECT - 1;
+        let mut fill_ms = 0.0;
         while self.projects < last {
             let projects = STEP.min(last - self.projects);
             fill_ms += number(&self.send(json!({"do": "fill", "projects": projects}))?.0["ms"]);
@@ -68,7 +70,8 @@ impl Run {
         let singles_s = start.elapsed().as_secs_f64();
         self.projects += 1;
         let (pages, _) = self.send(json!({"do": "pages"}))?;
-        let (before, start) = (Usage::of(self.pid)?, Instant::now());
+        let before = Usage::of(self.pid)?;
+        let start = Instant::now();
         std::thread::sleep(self.idle);
         let after = Usage::of(self.pid)?;
         let idle_ms_per_s = (after.cpu_ms - before.cpu_ms) as f64 / start.elapsed().as_secs_f64();
@@ -102,7 +105,8 @@ fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(Strin
     let join_s = number(&run.send(json!({"do": "join", "hosts": hosts}))?.0["ms"]) / 1000.0;
     util::progress(&format!("{hosts} hosts have their state"));
     let few = FEW.min(servers / 2 / SERVERS_PER_PROJECT * SERVERS_PER_PROJECT);
-    let (before, after) = (run.stage(few)?, run.stage(servers)?);
+    let before = run.stage(few)?;
+    let after = run.stage(servers)?;
     let mut text = format!(
         "Measured on {}. {hosts} hosts registered and had their state in {join_s:.0} s.\n\n\
          | figure | {few} servers | {servers} servers | factor |\n|---|---|---|---|\n",
@@ -128,7 +132,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
     };
-    let (hosts, servers) = (value("--hosts", FULL.0)?, value("--servers", FULL.1)?);
+    let hosts = value("--hosts", FULL.0)?;
+    let servers = value("--servers", FULL.1)?;
     ensure!(args.is_empty() && servers >= 400 && servers.is_multiple_of(SERVERS_PER_PROJECT), USAGE);
     ensure!(hosts.saturating_mul(256) >= servers, "a simulated host has room for 256 servers");
     let is_full = (hosts, servers) == FULL;
@@ -138,7 +143,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let up = ["up", "--dir", "DIR", "--cloud", "--fake-hypervisor", "--osds", "1", "--port", &port];
     let cloud = Cloud::new("scale-cloud", &profile.dir().join("loligo"), &up, &["down", "--dir", "DIR"])?;
     cloud.run(&cloud.up)?;
-    let (openrc, log) = (cloud.dir.join("openrc"), cloud.dir.join("crowd.log"));
+    let openrc = cloud.dir.join("openrc");
+    let log = cloud.dir.join("crowd.log");
     let mut run = Run {
         crowd: Crowd::start(&profile.dir().join("loligo-crowd"), &["--cloud".as_ref(), &openrc], &log)?,
         pid: fs::read_to_string(cloud.dir.join("run/cloud.pid"))?.trim().parse()?,

@@ -157,7 +157,8 @@ fn outside_paths(source: &str) -> impl Iterator<Item = &str> {
 impl Dependencies {
     /// Reads manifests, sources and scripts.
     pub fn read() -> anyhow::Result<Dependencies> {
-        let (root, packages) = (util::root(), workspace::packages()?);
+        let root = util::root();
+        let packages = workspace::packages()?;
         let mut reads = Vec::new();
         for package in packages.iter().filter(|p| p.name != "xtask") {
             let mut files = Vec::new();

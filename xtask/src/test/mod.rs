@@ -101,7 +101,8 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
     }
     let wanted: Vec<String> = wanted.iter().map(|job| job.name.clone()).collect();
     let mut jobs = selection::with_prerequisites(all, |job| wanted.contains(&job.name));
-    let (packages, mut narrowed) = (workspace::packages()?, Vec::new());
+    let packages = workspace::packages()?;
+    let mut narrowed = Vec::new();
     for job in &mut jobs {
         match &changes {
             // One who edits builds again and again.
@@ -118,7 +119,8 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
         }
         return Ok(());
     }
-    let (start, mut recorder) = (Instant::now(), Recorder::new(tier)?);
+    let start = Instant::now();
+    let mut recorder = Recorder::new(tier)?;
     let outcomes = queue::run(&jobs, |job, outcome| match narrowed.contains(&job.name) {
         true => Ok(()),
         false => recorder.record(job, outcome),
@@ -129,7 +131,8 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut parts = args.splitn(2, |word| word == "--");
-    let (mut args, filters) = (parts.next().unwrap_or_default().to_vec(), parts.next().unwrap_or_default());
+    let mut args = parts.next().unwrap_or_default().to_vec();
+    let filters = parts.next().unwrap_or_default();
     // Without a terminal the output is what this flag asks for.
     util::take_flag(&mut args, "--ci");
     let mut named = [Tier::Long, Tier::Gate].into_iter();

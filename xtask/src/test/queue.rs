@@ -95,7 +95,8 @@ pub fn run(
     let mut schedule = Schedule::new(capacity()?, jobs.iter().map(|j| (j.name.clone(), j.needs.clone())));
     let mut running: BTreeMap<usize, (Child, Duration)> = BTreeMap::new();
     let mut outcomes = Vec::new();
-    let (began, mut shown_second) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut shown_second = 0;
     // Only a job's end changes the schedule, which is costly to poll.
     let mut has_changed = true;
     println!("{}", Outcome::HEAD);

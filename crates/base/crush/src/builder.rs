@@ -35,7 +35,9 @@ fn straws(weights: &[u32], version: u8) -> Vec<u32> {
     order.sort_by_key(|i| weights[*i]);
     let w = |i: usize| weights[order[i]];
     let mut out = vec![0; weights.len()];
-    let (mut straw, mut below, mut last) = (1.0f64, 0.0f64, 0.0f64);
+    let mut straw = 1.0f64;
+    let mut below = 0.0f64;
+    let mut last = 0.0f64;
     let mut left = weights.len() as u32;
     let mut i = 0;
     while i < weights.len() {
@@ -563,7 +565,8 @@ impl CrushMap {
         let items_b: Vec<_> = bb.items_with_weights().collect();
         self.set_bucket_items(a, &items_b);
         self.set_bucket_items(b, &items_a);
-        let (na, nb) = (self.name_map.remove(&a), self.name_map.remove(&b));
+        let na = self.name_map.remove(&a);
+        let nb = self.name_map.remove(&b);
         na.map(|n| self.name_map.insert(b, n));
         nb.map(|n| self.name_map.insert(a, n));
         for id in [a, b] {

@@ -212,7 +212,8 @@ fn decode_bucket(d: &mut Decoder<'_>, slot: usize) -> Result<Option<Bucket>, Den
     let items = (0..n).map(|_| d.i32()).collect::<Result<Vec<_>, _>>()?;
     let words = |d: &mut Decoder<'_>, n: usize| (0..n).map(|_| d.u32()).collect::<Result<Vec<_>, _>>();
     let pairs = |d: &mut Decoder<'_>| -> Result<(Vec<u32>, Vec<u32>), DencError> {
-        let (mut a, mut b) = (Vec::with_capacity(n), Vec::with_capacity(n));
+        let mut a = Vec::with_capacity(n);
+        let mut b = Vec::with_capacity(n);
         for _ in 0..n {
             a.push(d.u32()?);
             b.push(d.u32()?);

@@ -29,7 +29,10 @@ fn mix(a: &mut u32, b: &mut u32, c: &mut u32) {
 /// Hash of one word.
 pub fn hash32(a: u32) -> u32 {
     let mut h = SEED ^ a;
-    let (mut a, mut b, mut x, mut y) = (a, a, X, Y);
+    let mut b = a;
+    let mut a = a;
+    let mut x = X;
+    let mut y = Y;
     mix(&mut b, &mut x, &mut h);
     mix(&mut y, &mut a, &mut h);
     h
@@ -39,7 +42,10 @@ pub fn hash32(a: u32) -> u32 {
 #[inline]
 pub fn hash32_2(a: u32, b: u32) -> u32 {
     let mut h = SEED ^ a ^ b;
-    let (mut a, mut b, mut x, mut y) = (a, b, X, Y);
+    let mut a = a;
+    let mut b = b;
+    let mut x = X;
+    let mut y = Y;
     mix(&mut a, &mut b, &mut h);
     mix(&mut x, &mut a, &mut h);
     mix(&mut b, &mut y, &mut h);
@@ -50,7 +56,11 @@ pub fn hash32_2(a: u32, b: u32) -> u32 {
 #[inline]
 pub fn hash32_3(a: u32, b: u32, c: u32) -> u32 {
     let mut h = SEED ^ a ^ b ^ c;
-    let (mut a, mut b, mut c, mut x, mut y) = (a, b, c, X, Y);
+    let mut a = a;
+    let mut b = b;
+    let mut c = c;
+    let mut x = X;
+    let mut y = Y;
     mix(&mut a, &mut b, &mut h);
     mix(&mut c, &mut x, &mut h);
     mix(&mut y, &mut a, &mut h);
@@ -63,7 +73,12 @@ pub fn hash32_3(a: u32, b: u32, c: u32) -> u32 {
 #[inline]
 pub fn hash32_4(a: u32, b: u32, c: u32, d: u32) -> u32 {
     let mut h = SEED ^ a ^ b ^ c ^ d;
-    let (mut a, mut b, mut c, mut d, mut x, mut y) = (a, b, c, d, X, Y);
+    let mut a = a;
+    let mut b = b;
+    let mut c = c;
+    let mut d = d;
+    let mut x = X;
+    let mut y = Y;
     mix(&mut a, &mut b, &mut h);
     mix(&mut c, &mut d, &mut h);
     mix(&mut a, &mut x, &mut h);
@@ -76,7 +91,13 @@ pub fn hash32_4(a: u32, b: u32, c: u32, d: u32) -> u32 {
 /// Hash of five words.
 pub fn hash32_5(a: u32, b: u32, c: u32, d: u32, e: u32) -> u32 {
     let mut h = SEED ^ a ^ b ^ c ^ d ^ e;
-    let (mut a, mut b, mut c, mut d, mut e, mut x, mut y) = (a, b, c, d, e, X, Y);
+    let mut a = a;
+    let mut b = b;
+    let mut c = c;
+    let mut d = d;
+    let mut e = e;
+    let mut x = X;
+    let mut y = Y;
     mix(&mut a, &mut b, &mut h);
     mix(&mut c, &mut d, &mut h);
     mix(&mut e, &mut x, &mut h);

@@ -87,7 +87,8 @@ fn tree_choose(b: &Bucket, node_weights: &[u32], x: u32, r: u32) -> i32 {
 }
 
 fn straw_choose(b: &Bucket, straws: &[u32], x: u32, r: u32) -> i32 {
-    let (mut high, mut high_draw) = (0, 0);
+    let mut high = 0;
+    let mut high_draw = 0;
     for (i, item) in b.items.iter().enumerate() {
         let draw = u64::from(hashed3(b, x, *item as u32, r) & 0xffff) * u64::from(straws[i]);
         if i == 0 || draw > high_draw {
@@ -108,7 +109,8 @@ fn straw2_choose(b: &Bucket, own: &[u32], x: u32, r: u32, arg: Option<&ChooseArg
             ids = &arg.ids;
         }
     }
-    let (mut high, mut high_draw) = (0, i64::MIN);
+    let mut high = 0;
+    let mut high_draw = i64::MIN;
     for (i, (id, weight)) in ids.iter().zip(weights).enumerate() {
         let draw = match weight {
             0 => i64::MIN,
@@ -242,7 +244,8 @@ impl<'a> Ctx<'a> {
         rep: i32,
     ) -> Option<i32> {
         let outpos = out.len() - out_base;
-        let (mut ftotal, mut flocal) = (0u32, 0u32);
+        let mut ftotal = 0u32;
+        let mut flocal = 0u32;
         let mut start = bucket;
         loop {
             let r = (rep as u32).wrapping_add(c.parent_r).wrapping_add(ftotal);

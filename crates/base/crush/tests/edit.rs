@@ -58,7 +58,8 @@ fn refused_edits_leave_the_map_alone() {
 #[test]
 fn a_cycle_is_refused_when_decoding() {
     let mut m = sample();
-    let (root, host) = (m.item_id("default").unwrap(), m.item_id("h0").unwrap());
+    let root = m.item_id("default").unwrap();
+    let host = m.item_id("h0").unwrap();
     let b = m.buckets[(-1 - host) as usize].as_mut().unwrap();
     b.items[0] = root;
     assert!(CrushMap::from_bytes(&denc::to_bytes(&m, Features::ALL)).is_err());

@@ -43,7 +43,8 @@ fn check_lines(
     let mut n = 0;
     for line in lines.lines().filter(|l| l.starts_with("CRUSH rule ")) {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let (rule, x): (i32, i32) = (words[2].parse().unwrap(), words[4].parse().unwrap());
+        let rule: i32 = words[2].parse().unwrap();
+        let x: i32 = words[4].parse().unwrap();
         let list = words[5].trim_matches(['[', ']']);
         let want: Vec<i32> =
             if list.is_empty() { Vec::new() } else { list.split(',').map(|i| i.parse().unwrap()).collect() };
@@ -80,7 +81,8 @@ fn compare(path: &str, rules: i32, reps: &[usize], args: Option<i64>) -> usize {
         }
         for rule in 0..rules {
             for r in reps {
-                let (rule, r_text) = (rule.to_string(), r.to_string());
+                let rule = rule.to_string();
+                let r_text = r.to_string();
                 let mut cmd =
                     vec!["-i", path, "--test", "--show-mappings", "--rule", &rule, "--num-rep", &r_text];
                 cmd.extend(["--min-x", "0", "--max-x", "100"]);
@@ -141,7 +143,9 @@ fn mappings_agree_with_crushtool_for_every_algorithm_and_tunables() {
     let dir = Dir::new();
     let mut total = 0;
     for alg in ["uniform", "list", "tree", "straw", "straw2"] {
-        let (bin, text, bin2) = (dir.path("m"), dir.path("t"), dir.path("m2"));
+        let bin = dir.path("m");
+        let text = dir.path("t");
+        let bin2 = dir.path("m2");
         let build = [
             "--outfn",
             &bin,
@@ -194,7 +198,8 @@ fn mappings_agree_with_crushtool_under_choose_args() {
         return;
     }
     let dir = Dir::new();
-    let (bin, text) = (dir.path("m"), dir.path("t"));
+    let bin = dir.path("m");
+    let text = dir.path("t");
     tool(&["--outfn", &bin, "--build", "--num_osds", "9", "host", "straw2", "3", "root", "straw2", "0"]);
     tool(&["-d", &bin, "-o", &text]);
     let mut t = std::fs::read_to_string(&text).unwrap();

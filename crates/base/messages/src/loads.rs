@@ -57,7 +57,8 @@ fn get_length(d: &mut Decoder<'_>, item_min: usize) -> Result<usize, DencError> 
         let byte = d.u8()?;
         n |= usize::from(byte & 0x7f) << shift;
         if byte < 0x80 {
-            let (need, have) = (n * item_min, d.remaining());
+            let need = n * item_min;
+            let have = d.remaining();
             return if need <= have { Ok(n) } else { Err(DencError::Short { what: "list", need, have }) };
         }
     }

@@ -155,10 +155,12 @@ fn decode_ops<T>(
     if need > d.remaining() {
         return Err(DencError::Short { what: "osd_op ops", need, have: d.remaining() });
     }
-    let (mut ops, mut at) = (Vec::with_capacity(n), 0);
+    let mut ops = Vec::with_capacity(n);
+    let mut at = 0;
     for _ in 0..n {
         let (mut op, len) = OsdOp::decode_head(d)?;
-        let (len, have) = (len as usize, data.len() - at);
+        let len = len as usize;
+        let have = data.len() - at;
         if len > have {
             return Err(DencError::Short { what: "osd_op data", need: len, have });
         }
@@ -225,7 +227,8 @@ impl Payload for MOsdOp {
         // v9 put a field in the middle and still calls itself readable for decoders of v3. So `compat` says
         // nothing here, and a version that we do not know may have its fields anywhere.
         if version > WITH_SPAN {
-            let (version, compat) = (version.min(255) as u8, msg.header.compat.min(255) as u8);
+            let version = version.min(255) as u8;
+            let compat = msg.header.compat.min(255) as u8;
             return Err(DencError::Incompatible { what: "osd_op", version, compat, known: WITH_SPAN as u8 });
         }
         let d = &mut Decoder::new(&msg.front);

@@ -67,7 +67,9 @@ pub fn describe(msg: &Message) -> String {
     }
     with_payloads!(go).unwrap_or_else(|| {
         let h = &msg.header;
-        let (front, middle, data) = (msg.front.len(), msg.middle.len(), msg.data.len());
+        let front = msg.front.len();
+        let middle = msg.middle.len();
+        let data = msg.data.len();
         format!(
             "{}({:#x}) v{}/{} {front}+{middle}+{data} bytes",
             crate::kinds::name(h.kind),

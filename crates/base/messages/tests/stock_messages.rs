@@ -28,7 +28,8 @@ fn read(path: &Path) -> Message {
         tid: u64::from_le_bytes(b[6..14].try_into().unwrap()),
         ..MsgHeader::default()
     };
-    let (front, middle) = (26 + u32_at(14), 26 + u32_at(14) + u32_at(18));
+    let front = 26 + u32_at(14);
+    let middle = 26 + u32_at(14) + u32_at(18);
     assert_eq!(b.len(), middle + u32_at(22));
     Message {
         header,

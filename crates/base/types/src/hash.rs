@@ -21,7 +21,9 @@ fn mix(a: &mut u32, b: &mut u32, c: &mut u32) {
 
 /// Robert Jenkins' 1997 hash over bytes.
 pub fn str_hash_rjenkins(bytes: &[u8]) -> u32 {
-    let (mut a, mut b, mut c) = (0x9e37_79b9u32, 0x9e37_79b9u32, 0u32);
+    let mut a = 0x9e37_79b9u32;
+    let mut b = 0x9e37_79b9u32;
+    let mut c = 0u32;
     let word = |w: &[u8]| u32::from_le_bytes([w[0], w[1], w[2], w[3]]);
     let mut chunks = bytes.chunks_exact(12);
     for w in &mut chunks {

@@ -57,7 +57,8 @@ impl IntervalSet {
             start = *s;
         }
         while let Some((s, l)) = self.ranges.range(start..=end).next() {
-            let (s, l) = (*s, *l);
+            let s = *s;
+            let l = *l;
             end = end.max(s + l);
             self.ranges.remove(&s);
         }
@@ -74,7 +75,8 @@ impl IntervalSet {
         }
         let end = start.saturating_add(len);
         if let Some((s, l)) = self.ranges.range(..start).next_back() {
-            let (s, l) = (*s, *l);
+            let s = *s;
+            let l = *l;
             if s + l > start {
                 self.ranges.insert(s, start - s);
                 if s + l > end {
@@ -83,7 +85,8 @@ impl IntervalSet {
             }
         }
         while let Some((s, l)) = self.ranges.range(start..end).next() {
-            let (s, l) = (*s, *l);
+            let s = *s;
+            let l = *l;
             self.ranges.remove(&s);
             if s + l > end {
                 self.ranges.insert(end, s + l - end);
@@ -120,7 +123,8 @@ impl Decode for IntervalSet {
         let mut set = IntervalSet::new();
         let mut free_from = 0u64;
         for i in 0..n {
-            let (start, len) = (d.u64()?, d.u64()?);
+            let start = d.u64()?;
+            let len = d.u64()?;
             let end = start.checked_add(len).filter(|_| len > 0 && (i == 0 || start > free_from));
             // Touching ranges would not survive a round trip; stock never writes them.
             free_from = end.ok_or(DencError::Invalid { what: "interval_set range", value: start })?;
@@ -147,7 +151,8 @@ mod tests {
         let mut set = IntervalSet::new();
         let mut model = std::collections::BTreeSet::new();
         for _ in 0..4000 {
-            let (start, len) = (rng.below(64), rng.below(9));
+            let start = rng.below(64);
+            let len = rng.below(9);
             if rng.one_in(2) {
                 set.insert_range(start, len);
                 model.extend(start..start + len);

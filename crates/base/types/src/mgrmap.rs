@@ -140,7 +140,8 @@ impl Decode for StandbyInfo {
         if v < 3 {
             return Err(DencError::TooOld { what: "MgrMap::StandbyInfo", version: v, oldest: 3 });
         }
-        let (gid, name) = (d.get()?, d.get()?);
+        let gid = d.get()?;
+        let name = d.get()?;
         d.get::<BTreeSet<String>>()?;
         let available_modules = d.get()?;
         let mgr_features = if v >= 4 { d.get()? } else { 0 };

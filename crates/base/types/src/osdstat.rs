@@ -29,7 +29,9 @@ impl Decode for PingTimes {
     const MIN_SIZE: usize = 40;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let mut three = || Ok::<[u32; 3], DencError>([d.u32()?, d.u32()?, d.u32()?]);
-        let (average, min, max) = (three()?, three()?, three()?);
+        let average = three()?;
+        let min = three()?;
+        let max = three()?;
         Ok(PingTimes { average, min, max, last: d.u32()? })
     }
 }

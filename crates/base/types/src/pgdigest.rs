@@ -148,7 +148,8 @@ impl Decode for ProgressEvent {
     const MIN_SIZE: usize = 6;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("ProgressEvent", 2)?;
-        let (message, progress): (String, f32) = (d.get()?, d.get()?);
+        let message: String = d.get()?;
+        let progress: f32 = d.get()?;
         let add_to_ceph_s = if v >= 2 { d.bool()? } else { !message.is_empty() };
         Ok(ProgressEvent { message, progress, add_to_ceph_s })
     }

@@ -53,7 +53,8 @@ fn check_chain(dir: &Path) {
             let bytes = next.to_bytes(features);
             if bytes != *full {
                 let want: OsdMap = denc::from_bytes_exact(full).unwrap();
-                let (got, want) = (format!("{next:#?}"), format!("{want:#?}"));
+                let got = format!("{next:#?}");
+                let want = format!("{want:#?}");
                 let lines = got.lines().zip(want.lines()).filter(|(a, b)| a != b).take(12);
                 lines.for_each(|(a, b)| println!("ours {a}\nwant {b}"));
                 panic!("full({n}) differs at {}", first_difference(&bytes, full));

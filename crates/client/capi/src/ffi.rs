@@ -143,7 +143,8 @@ pub struct Dict(*const c_char);
 impl Dict {
     /// The pairs. What is not UTF-8 is EINVAL.
     pub fn pairs(&self) -> Result<BTreeMap<String, String>, Errno> {
-        let (mut at, mut pairs) = (Text(self.0), BTreeMap::new());
+        let mut at = Text(self.0);
+        let mut pairs = BTreeMap::new();
         loop {
             let key = at.take()?;
             if key.is_empty() {

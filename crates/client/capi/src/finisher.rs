@@ -78,9 +78,11 @@ mod tests {
 
     #[test]
     fn callbacks_run_in_order_and_may_use_the_finisher() {
-        let (finisher, calls) = (Arc::new(Finisher::new("test")), Arc::new(Mutex::new(Vec::new())));
+        let finisher = Arc::new(Finisher::new("test"));
+        let calls = Arc::new(Mutex::new(Vec::new()));
         for i in 0..3 {
-            let (inner, calls) = (finisher.clone(), calls.clone());
+            let inner = finisher.clone();
+            let calls = calls.clone();
             finisher.run(move || {
                 inner.flush();
                 calls.lock().unwrap().push(i);

@@ -82,7 +82,9 @@ impl New {
             random(&mut b);
             b
         };
-        let (key, slot_salt, digest_salt) = (bytes(self.key_size), bytes(32), bytes(32));
+        let key = bytes(self.key_size);
+        let slot_salt = bytes(32);
+        let digest_salt = bytes(32);
         let sectors = Sectors::new(self.sector_size(), &key)?;
         let kdf = Kdf::new(work.cost, slot_salt.to_vec())?;
         let digest_cost = Cost::Pbkdf2 { hash: Hash::Sha256, rounds: work.digest_rounds };

@@ -161,8 +161,10 @@ mod tests {
     #[test]
     fn large_sectors_count_as_several() {
         // Each sector alone, and as part of two.
-        let (small, large) = (Sectors::new(512, &[3; 64]).unwrap(), Sectors::new(4096, &[3; 64]).unwrap());
-        let (mut one, mut two) = (vec![0; 512], vec![0; 8192]);
+        let small = Sectors::new(512, &[3; 64]).unwrap();
+        let large = Sectors::new(4096, &[3; 64]).unwrap();
+        let mut one = vec![0; 512];
+        let mut two = vec![0; 8192];
         small.encrypt(4096, &mut one);
         large.encrypt(0, &mut two);
         assert_eq!(one, two[4096..4608]);

@@ -65,7 +65,8 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
         return Err(LuksError::Unsupported("its cipher"));
     }
     let hash = Hash::named(f.text(32))?;
-    let (data, key_size) = (f.u32(), f.u32() as usize);
+    let data = f.u32();
+    let key_size = f.u32() as usize;
     if !matches!(key_size, 32 | 64) {
         return Err(LuksError::Unsupported("the key's length"));
     }
@@ -76,8 +77,11 @@ pub fn decode(disk: &[u8]) -> Result<Header, LuksError> {
     f.bytes(40);
     let mut slots = Vec::new();
     for _ in 0..SLOTS {
-        let (state, rounds, salt, first, stripes) =
-            (f.u32(), f.u32(), f.bytes(32).to_vec(), f.u32(), f.u32());
+        let state = f.u32();
+        let rounds = f.u32();
+        let salt = f.bytes(32).to_vec();
+        let first = f.u32();
+        let stripes = f.u32();
         if state != SLOT_ON {
             continue;
         }

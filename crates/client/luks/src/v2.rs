@@ -188,7 +188,9 @@ fn described(json: &Value) -> Result<Header, LuksError> {
 }
 
 fn slot_of(slot: &Value) -> Result<Slot, LuksError> {
-    let (kdf, split, area) = (&slot["kdf"], &slot["af"], &slot["area"]);
+    let kdf = &slot["kdf"];
+    let split = &slot["af"];
+    let area = &slot["area"];
     if split.text("type")? != "luks1" || split.u32("stripes")? as usize != STRIPES {
         return Err(LuksError::Unsupported("the split of its keys"));
     }

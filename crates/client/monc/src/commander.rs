@@ -272,7 +272,9 @@ impl Commander {
         env: Rc<dyn Env>,
         timeout: Duration,
     ) -> Result<Commander, CommanderError> {
-        let (key, services, modes) = (Some(key), Vec::new(), Modes::default());
+        let key = Some(key);
+        let services = Vec::new();
+        let modes = Modes::default();
         let login = Login { mons, name, key, services, timeout, attempts_max: None, modes };
         Commander::login(login, env).await
     }

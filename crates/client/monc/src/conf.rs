@@ -57,7 +57,9 @@ const PORT_V1: u16 = 6789;
 
 /// Splits at commas that are not inside brackets.
 fn split_list(text: &str) -> Vec<&str> {
-    let (mut parts, mut depth, mut from) = (Vec::new(), 0i32, 0);
+    let mut parts = Vec::new();
+    let mut depth = 0i32;
+    let mut from = 0;
     for (i, c) in text.char_indices() {
         match c {
             '[' => depth += 1,
@@ -103,7 +105,8 @@ fn parse_addr(text: &str, resolver: Resolver<'_>) -> Option<Vec<EntityAddr>> {
     };
     // A nonce may follow.
     let (ips, port) = host_and_port(rest.split('/').next().unwrap_or(rest), resolver)?;
-    let (v1, v2) = (AddrType::Legacy, AddrType::Msgr2);
+    let v1 = AddrType::Legacy;
+    let v2 = AddrType::Msgr2;
     let endpoints = match (kind, port) {
         (Some(AddrType::Legacy), 0) | (None, PORT_V1) => vec![(v1, PORT_V1)],
         (Some(_), 0) | (None, PORT_V2) => vec![(v2, PORT_V2)],

@@ -301,7 +301,8 @@ impl MonLink {
 
     /// An answer to a login by messages.
     fn on_login_reply(&self, conn: &Connection, reply: &MAuthReply) -> LinkEvent {
-        let (mut tickets, now) = (self.tickets.borrow_mut(), self.env.now());
+        let mut tickets = self.tickets.borrow_mut();
+        let now = self.env.now();
         let next = if reply.result != 0 {
             Err(format!("errno {}", -reply.result))
         } else if tickets.method() == METHOD_NONE {

@@ -32,7 +32,8 @@ impl Service {
     pub const PERIOD: Duration = Duration::from_secs(5);
 
     fn open(self) -> Message {
-        let (daemon_name, service_name) = (self.daemon, self.service);
+        let daemon_name = self.daemon;
+        let service_name = self.service;
         let service_daemon = Some((self.metadata, self.status));
         message(&MMgrOpen { daemon_name, service_name, service_daemon, ..MMgrOpen::default() })
     }
@@ -40,7 +41,8 @@ impl Service {
         message(&MMgrClose { daemon_name: self.daemon, service_name: self.service })
     }
     fn report(self) -> Message {
-        let (daemon_name, service_name) = (self.daemon, self.service);
+        let daemon_name = self.daemon;
+        let service_name = self.service;
         message(&MMgrReport {
             daemon_name,
             service_name,

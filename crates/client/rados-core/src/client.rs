@@ -241,7 +241,8 @@ impl Client {
 
     fn tell_of_map(&mut self) {
         let epoch = self.map().epoch;
-        let (out, may_come) = (&mut self.out, self.refusal.is_none());
+        let out = &mut self.out;
+        let may_come = self.refusal.is_none();
         self.awaited.retain(|(id, wanted)| {
             let waits = may_come && epoch < *wanted;
             if !waits {
@@ -252,7 +253,8 @@ impl Client {
     }
 
     fn take_maps(&mut self, m: &MOsdMap) -> Result<(), DencError> {
-        let (before, last) = (self.map().epoch, m.last_epoch());
+        let before = self.map().epoch;
+        let last = m.last_epoch();
         // A primary that was none for one epoch has dropped its requests. So each epoch counts, not just the
         // last one.
         let mut moved = BTreeSet::new();
@@ -311,7 +313,8 @@ impl Client {
     /// Requests that the map places elsewhere than where they went. An OSD also drops those that it cannot
     /// take while the cluster is full or paused, so they are sent again when that is over.
     fn moved(&mut self) -> Vec<u64> {
-        let (placements, mut moved) = (&mut self.placements, Vec::new());
+        let placements = &mut self.placements;
+        let mut moved = Vec::new();
         for (tid, r) in &mut self.requests {
             let at = placements.pool(r.object.locator.pool, r.msg.flags);
             let is_held = r.is_held(&placements.map, at);

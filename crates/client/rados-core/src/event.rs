@@ -58,7 +58,8 @@ pub struct Ask {
 impl Ask {
     /// With the defaults.
     pub fn new(object: Object, flags: OsdFlags, ops: Vec<OsdOp>) -> Ask {
-        let (snap, snapc) = (SnapId::HEAD, SnapContext::default());
+        let snap = SnapId::HEAD;
+        let snapc = SnapContext::default();
         Ask { object, ops, flags, snap, snapc, mtime: None, timeout: None }
     }
 }

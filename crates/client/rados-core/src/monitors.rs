@@ -29,7 +29,8 @@ pub struct CommandAnswer {
 /// Waits for the monitors: ETIMEDOUT after [`Rados::mon_timeout`].
 pub(crate) async fn in_time<T>(rados: &impl Rados, request: impl Future<Output = T>) -> Result<T, Errno> {
     let Some(limit) = rados.mon_timeout() else { return Ok(request.await) };
-    let (mut request, mut expiry) = (pin!(request), pin!(rados.sleep(limit)));
+    let mut request = pin!(request);
+    let mut expiry = pin!(rados.sleep(limit));
     poll_fn(|cx| match request.as_mut().poll(cx) {
         Poll::Ready(answer) => Poll::Ready(Ok(answer)),
         Poll::Pending => expiry.as_mut().poll(cx).map(|()| Err(Errno::ETIMEDOUT)),
@@ -44,7 +45,8 @@ async fn call<Q: Payload, A: Payload>(rados: &impl Rados, request: &Q) -> Result
 
 /// Sends a command, as JSON, with its input.
 pub async fn command(rados: &impl Rados, command: &str, input: Bytes) -> CommandAnswer {
-    let (fsid, cmd) = (rados.map().fsid, vec![command.to_owned()]);
+    let fsid = rados.map().fsid;
+    let cmd = vec![command.to_owned()];
     let m = MMonCommand { fsid, cmd, data: input, ..MMonCommand::default() };
     let answer = match in_time(rados, rados.ask_mon(Message::new(&m, FEATURES))).await {
         Ok(answer) => answer,

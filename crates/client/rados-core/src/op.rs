@@ -339,7 +339,8 @@ pub fn omap_keys(output: &Bytes) -> Result<(BTreeSet<Bytes>, bool), Errno> {
 /// Output of [`Op::sparse_read`]: extents (offset, length), ascending, and their bytes one behind the other.
 pub fn sparse(output: &Bytes) -> Result<(Vec<(u64, u64)>, Bytes), Errno> {
     let (extents, bytes): (BTreeMap<u64, u64>, Bytes) = read(output, |d| Ok((d.get()?, d.blob()?)))?;
-    let (mut at, mut sum) = (0u64, 0u64);
+    let mut at = 0u64;
+    let mut sum = 0u64;
     for (offset, length) in &extents {
         let end = offset.checked_add(*length).ok_or(Errno::EIO)?;
         if *offset < at {

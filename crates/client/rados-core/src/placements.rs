@@ -113,7 +113,8 @@ impl Placements {
         let pool = self.map.pool(pg.pool)?;
         let is_merging =
             pool.pending_merge().is_some_and(|(source, target)| [source, target].contains(&pg.seed));
-        let (hash_bits, sizes) = (hash_bits(pool, pg.seed), (pool.size, pool.min_size));
+        let hash_bits = hash_bits(pool, pg.seed);
+        let sizes = (pool.size, pool.min_size);
         let osds = match self.placed.get(&pg) {
             Some(osds) => osds.clone(),
             None => {

@@ -107,7 +107,9 @@ impl<R: Rados> Pool<R> {
     /// The same by another way to the cluster.
     pub fn over<S>(&self, rados: S) -> Pool<S> {
         let Pool { id, snap, flags, timeout, .. } = *self;
-        let (nspace, key, snapc) = (self.nspace.clone(), self.key.clone(), self.snapc.clone());
+        let nspace = self.nspace.clone();
+        let key = self.key.clone();
+        let snapc = self.snapc.clone();
         Pool { rados, id, nspace, key, snap, snapc, flags, timeout }
     }
     /// The same objects in a snapshot.
@@ -201,7 +203,9 @@ impl<R: Rados> Pool<R> {
     }
     /// All pairs of an object's omap whose key begins with `prefix`, by as many requests as it takes.
     pub async fn omap(&self, name: impl Into<Bytes>, prefix: &[u8]) -> Result<Pairs, Errno> {
-        let (name, mut all, mut after) = (name.into(), Pairs::new(), Bytes::new());
+        let name = name.into();
+        let mut all = Pairs::new();
+        let mut after = Bytes::new();
         loop {
             let op = Op::read().omap_get(&after, prefix, PAIRS_MAX);
             let (page, more) = op::omap_pairs(&self.output(name.clone(), op).await?)?;
@@ -259,7 +263,8 @@ impl<R: Rados> Pool<R> {
     }
     /// All objects of the namespace.
     pub async fn list_all(&self) -> Result<Vec<Listed>, Errno> {
-        let (mut cursor, mut all) = (Cursor::BEGIN, Vec::new());
+        let mut cursor = Cursor::BEGIN;
+        let mut all = Vec::new();
         while !cursor.is_end() {
             all.append(&mut self.list(&mut cursor, PAIRS_MAX).await?);
         }

@@ -95,7 +95,9 @@ impl Client {
     pub fn lingering(&self) -> impl Iterator<Item = (u64, Target, bool)> {
         self.watches.all().map(|(id, object, osd)| {
             let pg = self.hash(object);
-            let (object, requested, snap) = (object.clone(), object.clone(), SnapId::HEAD);
+            let requested = object.clone();
+            let object = object.clone();
+            let snap = SnapId::HEAD;
             let target = Target { pg, osd, object, requested, is_held: false, by_replica: false, snap };
             (id.0, target, osd.is_some())
         })

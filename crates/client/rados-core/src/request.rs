@@ -55,7 +55,8 @@ pub(crate) struct Request {
 impl Request {
     pub fn new(origin: Origin, request: Ask, now: Utime) -> Request {
         let Ask { object, ops, flags, snap, snapc, mtime, timeout } = request;
-        let (locator, name) = (object.locator.clone(), object.name.clone());
+        let locator = object.locator.clone();
+        let name = object.name.clone();
         let mut msg = MOsdOp::new(SpgId::default(), 0, Epoch(0), locator, name, ops);
         // (A listing names its PG by the hash; on the wire the PG's id does.)
         msg.locator.hash = -1;

@@ -211,7 +211,9 @@ impl Client {
         let id = AskId(m.cookie);
         match m.opcode {
             watch_event::NOTIFY if self.watches.watches.contains_key(&id) => {
-                let (notify, by, payload) = (m.notify_id, m.notifier_gid, m.payload);
+                let notify = m.notify_id;
+                let by = m.notifier_gid;
+                let payload = m.payload;
                 self.out.push(Effect::Notified { watch: id, notify, by, payload });
             }
             watch_event::NOTIFY_COMPLETE if self.watches.notifies.remove(&id).is_some() => {

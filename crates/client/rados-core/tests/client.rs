@@ -127,7 +127,8 @@ fn requests_follow_the_primary_and_keep_their_number() {
     assert_eq!(t.sent.len(), 2, "a map that skips nothing known is a jump: sent again");
     t.map(&map(3, &[1, 0]));
     assert_eq!((t.last(), t.sent.len()), (OsdId(1), 3));
-    let (first, last) = (&t.sent[0], &t.sent[2]);
+    let first = &t.sent[0];
+    let last = &t.sent[2];
     assert_eq!((first.1, first.2.retry_attempt, last.1, last.2.retry_attempt), (last.1, 0, first.1, 2));
     assert!(last.2.flags.has(OsdFlags::RETRY));
     // An answer to an earlier attempt does not count.
@@ -329,7 +330,8 @@ fn resized(epoch: u32, pg_num: u32, pg_num_pending: u32) -> OsdMap {
 impl Test {
     /// One message whose increments give pool 1 these values of `pg_num` and `pg_num_pending`, in turn.
     fn resize(&mut self, steps: &[(u32, u32)]) {
-        let (mut m, mut map) = (MOsdMap::default(), OsdMap::clone(self.client.map()));
+        let mut m = MOsdMap::default();
+        let mut map = OsdMap::clone(self.client.map());
         for (pg_num, pending) in steps {
             let mut inc = OsdMapIncremental::after(&map, self.now);
             let pool =
@@ -387,7 +389,8 @@ fn a_backoff_ends_with_its_pg() {
     let mut t = Test::new(&resized(1, 2, 2));
     t.event(Event::Ask(AskId(1), Ask::new(Object::pg(POOL, 1), OsdFlags::READ, vec![OsdOp::read(0, 0)])));
     let (session, _, op) = t.sent[0].clone();
-    let (begin, end) = (op.hobject(), op.hobject());
+    let begin = op.hobject();
+    let end = op.hobject();
     let block = MOsdBackoff { op: backoff_op::BLOCK, pgid: op.pgid, begin, end, ..MOsdBackoff::default() };
     t.event(Event::Osd(session, Message::new(&block, FEATURES)));
     t.resize(&[(2, 1)]);

@@ -50,7 +50,8 @@ async fn tour(name: &str) -> Result<(), Box<dyn Error>> {
         w.await??;
     }
     assert_eq!(pool.in_namespace("many").list_all().await?.len(), 200);
-    let (mut cursor, mut found) = (Cursor::BEGIN, 0);
+    let mut cursor = Cursor::BEGIN;
+    let mut found = 0;
     while !cursor.is_end() {
         found += pool.list(&mut cursor, 1).await?.len();
     }
@@ -58,7 +59,8 @@ async fn tour(name: &str) -> Result<(), Box<dyn Error>> {
 
     // A watcher hears a notify, and its reply comes back.
     let watch = pool.watch("a", Duration::ZERO).await?;
-    let (id, watcher) = (watch.id, pool.clone());
+    let id = watch.id;
+    let watcher = pool.clone();
     let reply = tokio::spawn(async move {
         let Some(WatchEvent::Notified { notify, payload, .. }) = watch.next().await else {
             return Err(Errno::EIO);

@@ -60,8 +60,11 @@ impl Admin {
         if config.borrow().str("admin_socket").is_empty() {
             return;
         }
-        let (socket, weak) = (AdminSocket::new("16.2.15"), Rc::downgrade(shell));
-        let (for_options, counter, for_requests) = (weak.clone(), weak.clone(), weak);
+        let socket = AdminSocket::new("16.2.15");
+        let weak = Rc::downgrade(shell);
+        let for_options = weak.clone();
+        let counter = weak.clone();
+        let for_requests = weak;
         let tell = move |names: &[String]| {
             if let Some(shell) = for_options.upgrade() {
                 shell.apply_timeouts();

@@ -105,7 +105,8 @@ impl Cluster {
         let (jobs, work) = mpsc::unbounded_channel();
         let facts: Arc<Facts> = Arc::default();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let (runtime, of_thread) = (runtime.map_err(ConnectError::Thread)?, facts.clone());
+        let runtime = runtime.map_err(ConnectError::Thread)?;
+        let of_thread = facts.clone();
         let main = move || {
             let logging = Log::on_this_thread(&conf.config());
             let log = logging.as_ref().map(|l| l.log.clone());

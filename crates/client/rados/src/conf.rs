@@ -57,7 +57,8 @@ fn is_switch(name: &str) -> Option<bool> {
 /// Takes the options of ceph.conf out of a command line, up to a `--`. The others stay: they may be the
 /// program's.
 pub fn take_options(words: Vec<String>) -> (Vec<(String, String)>, Vec<String>) {
-    let (mut options, mut rest) = (Vec::new(), Vec::new());
+    let mut options = Vec::new();
+    let mut rest = Vec::new();
     let mut words = words.into_iter().peekable();
     while let Some(word) = words.next() {
         if word == "--" {
@@ -173,7 +174,8 @@ impl Conf {
 
     /// An option's value: as it was set, or stock's default. `None` when there is no such option.
     pub fn get(&self, name: &str) -> Option<String> {
-        let (config, of_stock) = (self.config(), types::options::find(name));
+        let config = self.config();
+        let of_stock = types::options::find(name);
         let value = config.get(name).or_else(|| of_stock.map(|o| config.expand(o.default)))?;
         // In the form in which stock has it: `4096` for `4K`.
         Some(of_stock.and_then(|o| types::options::check(&o, &value).ok()).unwrap_or(value))
@@ -198,7 +200,8 @@ impl Conf {
         if !methods.contains(&METHOD_CEPHX) {
             return Ok(None);
         }
-        let (key, file) = (config.str("key"), config.str("keyfile"));
+        let key = config.str("key");
+        let file = config.str("keyfile");
         let (text, from) = if !key.is_empty() {
             (key, PathBuf::from("key"))
         } else if !file.is_empty() {
@@ -270,7 +273,8 @@ mod tests {
     #[test]
     fn a_file_and_a_keyring_give_name_monitors_and_key() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, ring) = (dir.path().join("my ceph.conf"), dir.path().join("ring"));
+        let file = dir.path().join("my ceph.conf");
+        let ring = dir.path().join("ring");
         std::fs::write(&ring, "[client.glance]\n\tkey = AQDFNHRgiR3ENRAAxoYCw8frWxZlyZysFK4PSg==\n").unwrap();
         let text = format!("[global]\nmon host = 10.0.0.1\n[client.glance]\nkeyring = {}\n", ring.display());
         std::fs::write(&file, text).unwrap();

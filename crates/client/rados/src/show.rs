@@ -91,7 +91,9 @@ pub fn requests(client: &Client, now: Utime) -> Value {
         row.insert("registered".to_owned(), json!(i32::from(is_known).to_string()));
         Value::Object(row)
     });
-    let (mut pool_ops, mut pool_stats, mut statfs) = (Vec::new(), Vec::new(), Vec::new());
+    let mut pool_ops = Vec::new();
+    let mut pool_stats = Vec::new();
+    let mut statfs = Vec::new();
     for (tid, msg) in client.pending_mon_requests() {
         match msg.header.kind {
             MPoolOp::KIND => {
@@ -156,7 +158,8 @@ const OPERATIONS: &[(&str, &[OpCode])] = &[
 
 /// Puts the counters there as they are now.
 pub fn count(client: &Client, to: &PerfCounters) {
-    let (c, (open, opened)) = (client.counts(), client.session_count());
+    let c = client.counts();
+    let (open, opened) = client.session_count();
     let lingering = client.lingering().count() as u64;
     to.clear(GROUP);
     let now = [

@@ -61,7 +61,8 @@ impl<R: Host> ImageBuilder<R> {
         let size = expected.min(OBJECTS_FIRST * layout.object_size());
         // The monitors work on the snapshot's id meanwhile. An id that is never used takes no room.
         let snap = Slot::default();
-        let (to, data_pool_handle) = (snap.clone(), data.clone());
+        let to = snap.clone();
+        let data_pool_handle = data.clone();
         pool.rados.spawn(async move { to.give(data_pool_handle.create_snap_id().await) });
         let how = Create { order, data_pool, ..Create::default() };
         let id = directory::create_as(pool, name, size, &how, EXISTS).await?;

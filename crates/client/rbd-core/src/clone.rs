@@ -50,7 +50,8 @@ impl<R: Host> Image<R> {
         if is_old && to.nspace != self.0.pool.nspace {
             return Err(Errno::EXDEV);
         }
-        let (snap_id, size) = (snap.info.id, snap.info.image_size);
+        let snap_id = snap.info.id;
+        let size = snap.info.image_size;
         let how =
             Create { order: if how.order == 0 { header.layout.order() } else { how.order }, ..how.clone() };
         let id = directory::create(to, name, size, &how).await?;

@@ -62,7 +62,8 @@ impl<R: Host> Image<R> {
             return Err(Errno::EINVAL);
         }
         let period = self.header().layout.object_size() * self.header().layout.stripe().1;
-        let (done, all) = (Cell::new(0), size.div_ceil(period));
+        let done = Cell::new(0);
+        let all = size.div_ceil(period);
         let work = async |i: u64| {
             let offset = i * period;
             let bytes = self.read(offset, period.min(size - offset)).await?;
@@ -113,7 +114,8 @@ impl<R: Host> Image<R> {
             }
         }
         let copy = async |to: &Image<R>| {
-            let (mut from, all) = (SnapId(0), snaps.len() as u64 + 1);
+            let mut from = SnapId(0);
+            let all = snaps.len() as u64 + 1;
             for (i, snap) in snaps.iter().enumerate() {
                 let step = |done, of: u64| progress(i as u64 * of + done, all * of);
                 self.copy_state(to, from, snap.info.id, parent.is_none(), &step).await?;
@@ -146,11 +148,13 @@ impl<R: Host> Image<R> {
         let how =
             Open { snap_id: Some(at).filter(|s| *s != SnapId::HEAD), read_only: true, ..Open::default() };
         let source = Image::open_id(&self.0.pool, &self.0.id, &how).await?;
-        let (header, size) = (source.header(), source.size());
+        let header = source.header();
+        let size = source.size();
         to.resize(size, true, |_, _| ()).await?;
         // Object maps know what exists, but miss what librbd's rollback has changed between two snapshots.
         let fast = if from == SnapId(0) { source.fast_diff(from).await? } else { None };
-        let (done, all) = (Cell::new(0), header.layout.objects(size));
+        let done = Cell::new(0);
+        let all = header.layout.objects(size);
         let work = async |object: u64| {
             let shared = flat && from == SnapId(0) && source.is_shared(object);
             let changed = match &fast {
@@ -181,7 +185,8 @@ impl<R: Host> Image<R> {
 
     /// Copies all bytes that an object holds, zeros too: the copy may have others there.
     async fn copy_object(&self, to: &Image<R>, object: u64) -> Result<(), Errno> {
-        let (layout, size) = (self.header().layout, self.size());
+        let layout = self.header().layout;
+        let size = self.size();
         for (offset, _, length) in layout.ranges(object, 0, layout.object_size()) {
             if offset >= size {
                 continue;

@@ -48,7 +48,8 @@ pub(crate) fn object_diff(clones: &[ObjectClone], seq: SnapId, from: SnapId, to:
         (Some(a), None) if clones[a].size == 0 => Vec::new(),
         (Some(a), None) => vec![(0, clones[a].size, false)],
         (Some(a), Some(b)) => {
-            let (old, new) = (clones[a].size, clones[b].size);
+            let old = clones[a].size;
+            let new = clones[b].size;
             let mut changed = IntervalSet::new();
             // Each clone on the way says which bytes it shares with the next.
             for c in &clones[a..b] {
@@ -142,7 +143,8 @@ impl<R: Host> Image<R> {
                     ranges = self.parents_ranges(x.object).await?;
                 }
                 for (start, length, exists) in ranges {
-                    let (start, end) = (start.max(x.offset), (start + length).min(x.offset + x.length));
+                    let end = (start + length).min(x.offset + x.length);
+                    let start = start.max(x.offset);
                     if start < end {
                         let at = offset + x.at + (start - x.offset);
                         tell(Changed { offset: at, length: end - start, exists })?;
@@ -163,7 +165,9 @@ impl<R: Host> Image<R> {
         from: Option<SnapId>,
         mut tell: impl FnMut(u64, u64),
     ) -> Result<(), Errno> {
-        let (layout, from, to) = (self.header().layout, from.unwrap_or(SnapId(0)), self.snap());
+        let layout = self.header().layout;
+        let from = from.unwrap_or(SnapId(0));
+        let to = self.snap();
         // A migration's target reads its source, too.
         if self.migration_source().is_some() {
             tell(0, self.size());
@@ -207,7 +211,8 @@ impl<R: Host> Image<R> {
 
     /// For each object: nothing, or whether it exists where it differs. `None` without maps to trust.
     pub(crate) async fn fast_diff(&self, from: SnapId) -> Result<Option<Vec<Option<bool>>>, Errno> {
-        let (header, to) = (self.header(), self.snap());
+        let header = self.header();
+        let to = self.snap();
         let invalid = flag::FAST_DIFF_INVALID | flag::OBJECT_MAP_INVALID;
         if !header.has(feature::FAST_DIFF) || self.migration_source().is_some() {
             return Ok(None);

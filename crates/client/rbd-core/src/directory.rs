@@ -88,7 +88,8 @@ pub(crate) async fn listed<R: Rados, T: Decode>(
     object: &str,
     method: &str,
 ) -> Result<BTreeMap<String, T>, Errno> {
-    let (mut all, mut after) = (BTreeMap::new(), String::new());
+    let mut all = BTreeMap::new();
+    let mut after = String::new();
     loop {
         let args = input(|e| {
             e.put(&after);
@@ -99,7 +100,8 @@ pub(crate) async fn listed<R: Rados, T: Decode>(
             Err(Errno::ENOENT) => BTreeMap::new(),
             Err(e) => return Err(e),
         };
-        let (count, last) = (page.len() as u64, page.last_key_value().map(|(k, _)| k.clone()));
+        let count = page.len() as u64;
+        let last = page.last_key_value().map(|(k, _)| k.clone());
         all.extend(page);
         match last {
             Some(last) if count >= PAGE && last > after => after = last,
@@ -755,9 +757,12 @@ pub async fn trash_purge<R: Host>(
 ) -> Result<(), Errno> {
     let mut old = trash(pool).await?;
     old.retain(|_, e| BY_USERS.contains(&e.source) && e.deferment_end_time.sec <= by.sec);
-    let (all, mut done, mut left) = (old.len() as u64, 0, Vec::from_iter(old.into_keys()));
+    let all = old.len() as u64;
+    let mut done = 0;
+    let mut left = Vec::from_iter(old.into_keys());
     while !left.is_empty() {
-        let (before, mut failed) = (left.len(), Ok(()));
+        let before = left.len();
+        let mut failed = Ok(());
         for id in std::mem::take(&mut left) {
             match trash_remove(pool, &id, true, |_, _| ()).await {
                 Ok(()) | Err(Errno::ENOENT) => {
@@ -786,7 +791,8 @@ async fn namespace_op<R: Rados>(pool: &Pool<R>, method: &str, name: &str) -> Res
 
 /// The pool's namespaces.
 pub async fn namespaces<R: Rados>(pool: &Pool<R>) -> Result<Vec<String>, Errno> {
-    let (pool, mut all) = (pool.in_namespace(""), Vec::<String>::new());
+    let pool = pool.in_namespace("");
+    let mut all = Vec::<String>::new();
     loop {
         let args = input(|e: &mut Encoder| {
             e.put(all.last().map_or("", String::as_str));

@@ -90,7 +90,8 @@ impl<R: Host> Image<R> {
         length: u64,
     ) -> Result<Vec<Piece>, Errno> {
         let size = volume.sectors.size() as u64;
-        let (from, to) = (offset / size * size, (offset + length).next_multiple_of(size));
+        let from = offset / size * size;
+        let to = (offset + length).next_multiple_of(size);
         let mut pieces = self.pieces_of(from, to - from).await?;
         // (Only a parent that is cut up in another way has pieces that begin inside of a sector.)
         if pieces.iter().any(|p| !p.at.is_multiple_of(size)) {
@@ -101,7 +102,8 @@ impl<R: Host> Image<R> {
             let mut bytes = BytesMut::zeroed(p.bytes.len().next_multiple_of(size as usize));
             bytes[..p.bytes.len()].copy_from_slice(&p.bytes);
             volume.sectors.decrypt(from + p.at - volume.data_offset, &mut bytes);
-            let (start, end) = (skip.max(p.at), (skip + length).min(p.at + bytes.len() as u64));
+            let start = skip.max(p.at);
+            let end = (skip + length).min(p.at + bytes.len() as u64);
             let wanted = (start < end).then(|| (start - p.at) as usize..(end - p.at) as usize)?;
             Some(Piece { at: start - skip, bytes: bytes.freeze().slice(wanted) })
         });
@@ -129,10 +131,12 @@ impl<R: Host> Image<R> {
         expected: Option<&[u8]>,
     ) -> Result<(), (Errno, u64)> {
         let size = volume.sectors.size() as u64;
-        let (from, end) = (x.offset / size * size, x.offset + x.length);
+        let from = x.offset / size * size;
+        let end = x.offset + x.length;
         let to = end.next_multiple_of(size);
         let sectors = Extent { offset: from, length: to - from, ..x };
-        let (start, all) = ((x.offset - from) as usize, sectors.length as usize);
+        let start = (x.offset - from) as usize;
+        let all = sectors.length as usize;
         // Sectors whose present bytes matter: offset and length.
         let wanted = match expected {
             Some(_) => vec![(0, all)],
@@ -175,7 +179,8 @@ impl<R: Host> Image<R> {
 
     /// Writes zeros to a part of an object.
     pub(crate) async fn write_clear_zeros(&self, volume: &Volume, x: Extent) -> Result<(), Errno> {
-        let (zeros, mut at) = (vec![0; ZEROS_AT_ONCE.min(x.length) as usize], x.offset);
+        let zeros = vec![0; ZEROS_AT_ONCE.min(x.length) as usize];
+        let mut at = x.offset;
         while at < x.offset + x.length {
             // (Up to a multiple, so that only the ends are read.)
             let length = (ZEROS_AT_ONCE - at % ZEROS_AT_ONCE).min(x.offset + x.length - at);

@@ -84,7 +84,8 @@ impl<R: Host> Image<R> {
     }
 
     async fn children_of(&self, snap: SnapId) -> Result<BTreeSet<Child>, Errno> {
-        let (header, mut all) = (self.header(), BTreeSet::new());
+        let header = self.header();
+        let mut all = BTreeSet::new();
         for id in header.snaps.keys().filter(|id| snap == SnapId::HEAD || snap == **id) {
             all.extend(self.children(*id).await?);
         }

@@ -330,7 +330,8 @@ async fn with_images<R: Host, T>(
     ids: impl IntoIterator<Item = (i64, String)>,
     work: impl AsyncFnOnce(&[Image<R>]) -> Result<T, Errno>,
 ) -> Result<T, Errno> {
-    let (mut images, mut failed) = (Vec::new(), None);
+    let mut images = Vec::new();
+    let mut failed = None;
     for (of, id) in ids {
         let of = Pool { id: PoolId(of), ..pool.clone() };
         match Image::open_id(&of, &id, &Open::default()).await {
@@ -450,7 +451,8 @@ pub async fn snap_rollback<R: Host>(
     let work = async |images: &[Image<R>]| {
         let alone = all_alone(images).await?;
         for (i, (image, part)) in images.iter().zip(&snap.parts).enumerate() {
-            let (at, all) = (i as u64, images.len() as u64);
+            let at = i as u64;
+            let all = images.len() as u64;
             let inner = |done: u64, of: u64| progress(at * of + done, all * of);
             image.rollback_alone(part.snap, &inner).await?;
         }

@@ -126,7 +126,8 @@ impl Header {
         id: &str,
         read_only: bool,
     ) -> Result<(Header, Vec<SnapId>), Errno> {
-        let (oid, head) = (names::header(id), |e: &mut Encoder| e.put(&SnapId::HEAD));
+        let oid = names::header(id);
+        let head = |e: &mut Encoder| e.put(&SnapId::HEAD);
         let op = Op::read()
             .rbd("get_size", head)
             .rbd("get_features", |e| {

@@ -65,7 +65,8 @@ impl Layout {
     /// Objects of an image of this size.
     pub fn objects(&self, size: u64) -> u64 {
         let period = self.object_size() * self.count;
-        let (whole, rest) = (size / period, size % period);
+        let whole = size / period;
+        let rest = size % period;
         // In the last period, the first units make as many objects.
         whole * self.count + if rest == 0 { 0 } else { rest.div_ceil(self.unit).min(self.count) }
     }
@@ -93,8 +94,10 @@ impl Layout {
         let size = self.object_size();
         // (With one column, an object's units lie behind each other.)
         let width = if self.is_simple() { size } else { self.unit };
-        let (unit, inside) = (offset / width, offset % width);
-        let (stripe, column) = (unit / self.count, unit % self.count);
+        let unit = offset / width;
+        let inside = offset % width;
+        let stripe = unit / self.count;
+        let column = unit % self.count;
         let per_object = size / width;
         Extent {
             object: stripe / per_object * self.count + column,
@@ -107,10 +110,13 @@ impl Layout {
     /// The ranges of the image that a piece of an object is: image offset, offset in the piece, length.
     pub fn ranges(&self, object: u64, offset: u64, length: u64) -> Vec<(u64, u64, u64)> {
         let per_object = self.object_size() / self.unit;
-        let (set, column) = (object / self.count, object % self.count);
-        let (mut ranges, mut at) = (Vec::<(u64, u64, u64)>::new(), 0);
+        let set = object / self.count;
+        let column = object % self.count;
+        let mut ranges = Vec::<(u64, u64, u64)>::new();
+        let mut at = 0;
         while at < length {
-            let (unit, inside) = ((offset + at) / self.unit, (offset + at) % self.unit);
+            let unit = (offset + at) / self.unit;
+            let inside = (offset + at) % self.unit;
             let n = (self.unit - inside).min(length - at);
             let in_image = ((set * per_object + unit) * self.count + column) * self.unit + inside;
             match ranges.last_mut() {
@@ -131,7 +137,8 @@ mod tests {
     fn each_byte_has_one_place_and_the_way_back_leads_to_it() {
         for (unit, count) in [(0, 0), (4096, 1), (4096, 3), (16384, 5), (65536, 4)] {
             let l = Layout::new(16, unit, count).unwrap();
-            let (from, length) = (50_000, 1_000_000);
+            let from = 50_000;
+            let length = 1_000_000;
             let mut at = 0;
             for p in l.pieces(from, length) {
                 assert_eq!(p.at, at);

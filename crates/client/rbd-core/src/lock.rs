@@ -141,7 +141,8 @@ impl<R: Host> Image<R> {
     /// Asks for the lock, and waits until another try makes sense. Without `may_request`, only a dead owner lets
     /// it go.
     async fn request_lock(&self, may_request: bool) -> Result<(), Errno> {
-        let (oid, owner) = (self.header_name(), &self.0.owner);
+        let oid = self.header_name();
+        let owner = &self.0.owner;
         let info = self.0.pool.lock_info(oid.clone(), LOCK).await?;
         let Some((id, facts)) = info.lockers.iter().next() else { return Ok(()) };
         let handle = std::str::from_utf8(&id.cookie).ok().and_then(|c| c.strip_prefix(COOKIE)?.parse().ok());
@@ -194,7 +195,8 @@ impl<R: Host> Image<R> {
 
     /// Shuts a holder out of the cluster, and takes its lock away.
     pub async fn break_hold(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
-        let (addr, settings) = (blocklist_name(&facts.addr), self.settings());
+        let addr = blocklist_name(&facts.addr);
+        let settings = self.settings();
         self.rados().note(Note::Event, || {
             format!("image {}: the lock of {} at {addr} is broken", self.title(), id.entity)
         });
@@ -264,7 +266,8 @@ impl<R: Host> Image<R> {
 
     /// Hears news, and replies.
     pub(crate) fn heard(&self, notify: u64, payload: &Bytes) {
-        let (me, owner) = (self.client_id(), &self.0.owner);
+        let me = self.client_id();
+        let owner = &self.0.owner;
         let reply = match News::read(payload) {
             Ok(News::HeaderUpdated) => {
                 self.header_updated();

@@ -12,10 +12,12 @@ const PAGE: u64 = 64;
 
 /// All pairs of a header, or of a pool's settings.
 pub async fn list<R: Rados>(pool: &Pool<R>, object: &str) -> Result<BTreeMap<String, Bytes>, Errno> {
-    let (mut all, mut after) = (BTreeMap::<String, Bytes>::new(), String::new());
+    let mut all = BTreeMap::<String, Bytes>::new();
+    let mut after = String::new();
     loop {
         let page = page(pool, object, &after, PAGE).await?;
-        let (count, last) = (page.len() as u64, page.last_key_value().map(|(k, _)| k.clone()));
+        let count = page.len() as u64;
+        let last = page.last_key_value().map(|(k, _)| k.clone());
         all.extend(page);
         match last {
             Some(last) if count >= PAGE && last > after => after = last,

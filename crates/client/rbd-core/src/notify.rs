@@ -232,11 +232,13 @@ impl Decode for News {
             5 => News::Complete(d.get()?, d.i32()?),
             6 => News::Work(Some(d.get()?), Work::Flatten),
             7 => {
-                let (size, id) = (d.u64()?, d.get()?);
+                let size = d.u64()?;
+                let id = d.get()?;
                 News::Work(Some(id), Work::Resize { size, may_shrink: v < 4 || d.bool()? })
             }
             8 => {
-                let (name, namespace) = (d.string()?, namespace(d)?);
+                let name = d.string()?;
+                let namespace = namespace(d)?;
                 let id = late(d)?;
                 let flags = if v >= 7 { d.u64()? } else { 0 };
                 News::Work(id, Work::SnapCreate { name, namespace, flags })
@@ -251,7 +253,8 @@ impl Decode for News {
                 News::Work(late(d)?, work)
             }
             12 | 13 => {
-                let (name, _) = (d.string()?, namespace(d)?);
+                let name = d.string()?;
+                namespace(d)?;
                 let work = if op == 12 { Work::SnapProtect { name } } else { Work::SnapUnprotect { name } };
                 News::Work(late(d)?, work)
             }
@@ -370,7 +373,8 @@ mod tests {
     #[test]
     fn librbds_messages_are_understood_and_written_alike() {
         for hex in CAPTURED {
-            let (payload, notification) = (bytes(hex), News::read(&bytes(hex)).unwrap());
+            let payload = bytes(hex);
+            let notification = News::read(&bytes(hex)).unwrap();
             assert!(!matches!(notification, News::Unknown(_)), "{hex}");
             assert_eq!(notification.write(), payload, "{notification:?}");
             for n in 1..payload.len() {

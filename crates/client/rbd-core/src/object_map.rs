@@ -45,7 +45,8 @@ impl<R: Host> Image<R> {
         if !header.has(feature::OBJECT_MAP) {
             return Ok(());
         }
-        let (pool, oid) = (&self.0.pool, self.map_name());
+        let pool = &self.0.pool;
+        let oid = self.map_name();
         if pool.lock_exclusive(oid.clone(), &lock()).await == Err(Errno::EBUSY) {
             // Its holder lost the image's lock, or is dead.
             for id in pool.lock_info(oid.clone(), LOCK).await?.lockers.keys() {
@@ -283,7 +284,8 @@ impl<R: Host> Image<R> {
         if !header.has(feature::OBJECT_MAP) {
             return Ok(());
         }
-        let (pool, oid) = (&self.0.pool, names::object_map(&self.0.id, snap));
+        let pool = &self.0.pool;
+        let oid = names::object_map(&self.0.id, snap);
         let next = header.snaps.keys().find(|s| **s > snap).copied().unwrap_or(SnapId::HEAD);
         if header.has(feature::FAST_DIFF) {
             let merged = match pool.call(oid.clone(), "rbd", "object_map_load", &[]).await {
@@ -310,7 +312,8 @@ impl<R: Host> Image<R> {
         if !self.header().has(feature::OBJECT_MAP) {
             return Ok(());
         }
-        let (pool, changed) = (&self.0.pool, self.fast_diff(snap).await.ok().flatten().unwrap_or_default());
+        let pool = &self.0.pool;
+        let changed = self.fast_diff(snap).await.ok().flatten().unwrap_or_default();
         let written = async {
             let loaded =
                 pool.call(names::object_map(&self.0.id, snap), "rbd", "object_map_load", &[]).await?;

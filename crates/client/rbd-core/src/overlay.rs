@@ -44,7 +44,8 @@ impl Overlay {
         // (The entry before may reach into it.)
         let first = self.0.range(..=from).next_back().map_or(from, |(at, _)| *at);
         self.0.range(first..to).filter_map(move |(at, bytes)| {
-            let (a, b) = (from.max(*at), to.min(at + bytes.len() as u64));
+            let a = from.max(*at);
+            let b = to.min(at + bytes.len() as u64);
             (a < b).then(|| (a, bytes.slice((a - at) as usize..(b - at) as usize)))
         })
     }
@@ -106,7 +107,8 @@ mod tests {
             from in 0u64..80,
             length in 0u64..40,
         ) {
-            let (mut overlay, mut model) = (Overlay::default(), vec![None; 80]);
+            let mut overlay = Overlay::default();
+            let mut model = vec![None; 80];
             for (i, (at, n)) in writes.into_iter().enumerate() {
                 overlay.put(at, vec![i as u8; n].into());
                 model[at as usize..at as usize + n].fill(Some(i as u8));

@@ -15,7 +15,8 @@ pub const CHANGED: &str = "rbd_config_pool_override_update_timestamp";
 
 /// The next value of [`CHANGED`], after the one that a client knows. Two changes in one second are told, too.
 pub fn changed_at(now: Utime, known: &str) -> String {
-    let (now, known) = (u64::from(now.sec), known.parse::<u64>().unwrap_or(0));
+    let now = u64::from(now.sec);
+    let known = known.parse::<u64>().unwrap_or(0);
     (if now == known { now + 1 } else { now }).to_string()
 }
 
@@ -64,7 +65,8 @@ const PAGE: u64 = 64;
 /// The options that a pool or an image has for itself, by their names, in stock's form. Whoever may not read
 /// them goes without.
 pub async fn load<R: Rados>(pool: &Pool<R>, object: &str) -> Result<BTreeMap<String, String>, Errno> {
-    let (mut own, mut after) = (BTreeMap::new(), PREFIX.to_owned());
+    let mut own = BTreeMap::new();
+    let mut after = PREFIX.to_owned();
     loop {
         let page = match metadata::page(pool, object, &after, PAGE).await {
             Err(Errno::ENOENT | Errno::EPERM | Errno::EACCES | Errno::EOPNOTSUPP) => return Ok(own),

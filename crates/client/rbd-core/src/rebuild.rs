@@ -37,7 +37,8 @@ impl<R: Host> Image<R> {
         let snaps: Vec<SnapId> = header.snaps.keys().copied().collect();
         let mut bits = BitVector::default();
         bits.resize(objects, NONE);
-        let (bits, done) = (RefCell::new(bits), Cell::new(0));
+        let bits = RefCell::new(bits);
+        let done = Cell::new(0);
         let data = self.0.data.borrow().clone();
         let work = async |object| {
             let state = match data.clones(self.object_name(object)).await {
@@ -96,7 +97,8 @@ impl<R: Host> Image<R> {
                 self.0.pool.call(names::object_map(&self.0.id, at), "rbd", "object_map_load", &[]).await?;
             let is = BitVector::decode(&loaded).map_err(|_| Errno::EIO)?;
             let is_wrong = |i: &u64| {
-                let (is, should) = (if *i < is.count { is.get(*i) } else { NONE }, should.get(*i));
+                let is = if *i < is.count { is.get(*i) } else { NONE };
+                let should = should.get(*i);
                 // A write that failed may have left no object.
                 is != should && !(at == SnapId::HEAD && is == EXISTS && should == NONE)
             };

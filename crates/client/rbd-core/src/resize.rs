@@ -61,7 +61,8 @@ impl<R: Host> Image<R> {
     /// Removes the bytes behind a new end.
     async fn trim(&self, size: u64, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
         let header = self.header();
-        let (keep, all) = (header.layout.objects(size), header.layout.objects(header.size));
+        let keep = header.layout.objects(size);
+        let all = header.layout.objects(header.size);
         if !header.snaps.is_empty() {
             // Its snapshots still show what they share with the parent. They keep it when the image is
             // flattened.
@@ -97,7 +98,8 @@ impl<R: Host> Image<R> {
         objects: std::ops::Range<u64>,
         progress: &impl Fn(u64, u64) -> P,
     ) -> Result<(), Errno> {
-        let (done, all) = (Cell::new(0), objects.end.saturating_sub(objects.start));
+        let done = Cell::new(0);
+        let all = objects.end.saturating_sub(objects.start);
         self.will_go(objects.clone()).await?;
         let work = async |object| {
             let removed = match self.is_absent(object) {
@@ -114,7 +116,9 @@ impl<R: Host> Image<R> {
 
     /// Turns features on or off. EINVAL for those that cannot be changed, or need others.
     pub async fn update_features(&self, bits: u64, on: bool) -> Result<(), Errno> {
-        let (lock, map, diff) = (feature::EXCLUSIVE_LOCK, feature::OBJECT_MAP, feature::FAST_DIFF);
+        let lock = feature::EXCLUSIVE_LOCK;
+        let map = feature::OBJECT_MAP;
+        let diff = feature::FAST_DIFF;
         let allowed = if on { lock | map | diff } else { lock | map | diff | feature::DEEP_FLATTEN };
         // As with librbd, the two are turned on and off together.
         let bits = if bits & (map | diff) != 0 { bits | map | diff } else { bits };

@@ -16,7 +16,8 @@ impl<R: Host> Image<R> {
         let _alone = self.alone().await?;
         self.check_not_migrating()?;
         let header = self.header();
-        let (done, all) = (Cell::new(0), header.layout.objects(header.size));
+        let done = Cell::new(0);
+        let all = header.layout.objects(header.size);
         let work = async |object| {
             if !self.is_absent(object) {
                 self.sparsify_object(object, piece).await?;

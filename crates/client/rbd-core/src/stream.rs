@@ -231,9 +231,11 @@ pub fn runs(bytes: &[u8], piece: usize) -> Vec<(usize, usize, bool)> {
     if piece == 0 || bytes.is_empty() {
         return if bytes.is_empty() { Vec::new() } else { vec![(0, bytes.len(), false)] };
     }
-    let (mut runs, mut at) = (Vec::<(usize, usize, bool)>::new(), 0);
+    let mut runs = Vec::<(usize, usize, bool)>::new();
+    let mut at = 0;
     for p in bytes.chunks(piece) {
-        let (end, is_zero) = (at + p.len(), is_zero(p));
+        let end = at + p.len();
+        let is_zero = is_zero(p);
         match runs.last_mut() {
             Some((_, to, zero)) if *zero == is_zero => *to = end,
             _ => runs.push((at, end, is_zero)),
@@ -249,7 +251,9 @@ pub(crate) fn changed_runs(old: &[u8], new: &[u8]) -> Vec<(usize, usize, bool)> 
     let piece = (new.len() / 1024).next_power_of_two().max(4096);
     let mut runs = Vec::<(usize, usize, bool)>::new();
     for (i, (_, p)) in old.chunks(piece).zip(new.chunks(piece)).enumerate().filter(|(_, (a, b))| a != b) {
-        let (at, end, is_zero) = (i * piece, i * piece + p.len(), is_zero(p));
+        let at = i * piece;
+        let end = i * piece + p.len();
+        let is_zero = is_zero(p);
         match runs.last_mut() {
             Some((_, to, zero)) if *to == at && *zero == is_zero => *to = end,
             _ => runs.push((at, end, is_zero)),

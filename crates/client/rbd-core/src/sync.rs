@@ -179,7 +179,8 @@ impl<T> Slot<T> {
 
 /// The future's result, unless `limit` comes before it.
 pub async fn within<T>(limit: impl Future<Output = ()>, work: impl Future<Output = T>) -> Option<T> {
-    let (mut limit, mut work) = (std::pin::pin!(limit), std::pin::pin!(work));
+    let mut limit = std::pin::pin!(limit);
+    let mut work = std::pin::pin!(work);
     poll_fn(|cx| match work.as_mut().poll(cx) {
         Poll::Ready(t) => Poll::Ready(Some(t)),
         Poll::Pending => limit.as_mut().poll(cx).map(|()| None),
@@ -382,9 +383,13 @@ mod tests {
 
     #[test]
     fn no_more_than_the_limit_run_and_an_error_ends_it() {
-        let (running, most, begun) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let running = Cell::new(0);
+        let most = Cell::new(0);
+        let begun = Cell::new(0);
         let work = |i: i32| {
-            let (running, most, begun) = (&running, &most, &begun);
+            let running = &running;
+            let most = &most;
+            let begun = &begun;
             let mut polled = 0;
             poll_fn(move |cx| {
                 if polled == 0 {

@@ -103,7 +103,8 @@ impl<R: Host> Image<R> {
         // All extents share one buffer, which grows with the longest.
         let buffer = RefCell::new(bytes.clone());
         let repeated = |x: &Extent, length: u64| {
-            let (start, mut buffer) = ((x.at % period) as usize, buffer.borrow_mut());
+            let start = (x.at % period) as usize;
+            let mut buffer = buffer.borrow_mut();
             let end = start + length as usize;
             if buffer.len() < end {
                 *buffer = bytes.repeat(end.div_ceil(bytes.len())).into();
@@ -152,7 +153,8 @@ impl<R: Host> Image<R> {
         if self.is_shared(x.object) {
             self.copy_up(x.object).await.map_err(plain)?;
         }
-        let (object, at) = (self.object_name(x.object), x.offset);
+        let object = self.object_name(x.object);
+        let at = x.offset;
         let request =
             self.0.data.borrow().request(object, Op::write().cmp_ext(at, expected).write_at(at, bytes));
         match self.rados().ask(request).await.result {
@@ -322,14 +324,16 @@ impl<R: Host> Image<R> {
         if self.is_read_only() || self.snap() != SnapId::HEAD {
             return;
         }
-        let (now, (read, written)) = (self.rados().now(), self.0.touched.get());
+        let now = self.rados().now();
+        let (read, written) = self.0.touched.get();
         let last: Utime = if writes { written } else { read };
         if now.since(last) < TOUCH {
             return;
         }
         self.0.touched.set(if writes { (read, now) } else { (now, written) });
         let method = if writes { "set_modify_timestamp" } else { "set_access_timestamp" };
-        let (pool, header) = (self.0.pool.clone(), self.header_name());
+        let pool = self.0.pool.clone();
+        let header = self.header_name();
         // (Nothing depends on it.)
         self.rados().spawn(async move {
             let _ = pool.call_write(header, "rbd", method, &[]).await;

@@ -46,7 +46,8 @@ impl Presence {
 
     /// Takes the lock, unless a living daemon has it. A dead one is shut out of the cluster first.
     pub async fn lead(&self) -> Result<bool, Errno> {
-        let (pool, cookie) = (&self.pool, format!("auto {}", self.watched.id.0));
+        let pool = &self.pool;
+        let cookie = format!("auto {}", self.watched.id.0);
         let lock = Lock { name: LOCK.into(), cookie, tag: "internal".into(), ..Lock::default() };
         loop {
             match pool.lock_exclusive(OBJECT, &lock).await {

@@ -63,7 +63,8 @@ impl Args {
 
 /// Tells the manager what stock's `rbd mirror pool status` asks it.
 async fn report(conf: Conf, id: String, instance: u64, board: StatusByPool, leaves: Rc<Notify>) {
-    let (mut metadata, daemon) = (runtime::host::metadata(), instance.to_string());
+    let mut metadata = runtime::host::metadata();
+    let daemon = instance.to_string();
     metadata.extend([("id".into(), id), ("instance_id".into(), daemon.clone())]);
     let service = || Service {
         service: "rbd-mirror".into(),
@@ -118,7 +119,9 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let limit =
         conf.get("rbd_mirror_concurrent_image_syncs").and_then(|text| text.parse().ok()).unwrap_or(1usize);
     let (stop, stopping) = tokio::sync::watch::channel(false);
-    let (board, leaves, mut tasks) = (StatusByPool::default(), Rc::new(Notify::new()), BTreeMap::new());
+    let board = StatusByPool::default();
+    let leaves = Rc::new(Notify::new());
+    let mut tasks = BTreeMap::new();
     let reporter =
         spawn_local(report(conf.clone(), args.id, local.global_id(), board.clone(), leaves.clone()));
     let slots = Rc::new(Semaphore::new(limit.clamp(1, 1024)));

@@ -64,8 +64,8 @@ fn callout(text: String) -> Value {
 
 fn post(job: &Job, pool: &Pool<Local>, leads: bool, callouts: Vec<Value>) {
     let callouts: BTreeMap<String, Value> = (1..).map(|id: u32| id.to_string()).zip(callouts).collect();
-    let (name, instance) =
-        (pool.rados.map().pool_name(pool.id).map(str::to_owned), pool.rados.global_id().to_string());
+    let name = pool.rados.map().pool_name(pool.id).map(str::to_owned);
+    let instance = pool.rados.global_id().to_string();
     let status = json!({"name": name, "instance_id": instance, "leader": leads, "callouts": callouts});
     job.board.borrow_mut().insert(pool.id.0.to_string(), status);
 }
@@ -85,7 +85,8 @@ impl Session<'_> {
     /// Replays an image until nothing is left to do, and tells both sites.
     async fn work(&self, link: &Link<Local>, global: &str) -> Report {
         loop {
-            let (slot, progress) = (self.job.slots.acquire().await, Cell::new((0, 0)));
+            let slot = self.job.slots.acquire().await;
+            let progress = Cell::new((0, 0));
             let tell = |done, all| progress.set((done, all));
             let show = async {
                 loop {
@@ -115,7 +116,8 @@ impl Session<'_> {
     }
 
     async fn check_image(&self, key: Key, remote_id: Option<String>) {
-        let (link, permit) = (self.link.in_namespace(&key.0), self.check_permits.acquire().await);
+        let link = self.link.in_namespace(&key.0);
+        let permit = self.check_permits.acquire().await;
         let version = match remote_id {
             Some(id) => link.remote_version(&id).await.ok(),
             None => None,
@@ -170,7 +172,8 @@ impl Session<'_> {
         let mut all = BTreeMap::new();
         for name in namespaces {
             let link = self.link.in_namespace(name);
-            let (local, remote) = (records::images(&link.local).await?, records::images(&link.remote).await?);
+            let local = records::images(&link.local).await?;
+            let remote = records::images(&link.remote).await?;
             all.extend(local.into_values().map(|global| ((name.clone(), global), None)));
             all.extend(remote.into_iter().map(|(id, global)| ((name.clone(), global), Some(id))));
         }
@@ -187,7 +190,8 @@ impl Session<'_> {
 
     /// Runs until the peer is changed, or something fails.
     async fn run(&self, peer: &(Peer, site::Attributes)) -> anyhow::Result<()> {
-        let (namespaces, mut watches) = (self.namespaces().await?, FuturesUnordered::new());
+        let namespaces = self.namespaces().await?;
+        let mut watches = FuturesUnordered::new();
         for name in &namespaces {
             watches.push(self.attend(name).await?);
         }
@@ -277,7 +281,8 @@ async fn lead(job: &Job, pool: &Pool<Local>, candidate: &Presence) -> anyhow::Re
 
 /// One life of the pool's sessions. Whatever it leaves open is fenced by the next leader.
 async fn live(job: &Job, id: PoolId) -> anyhow::Result<bool> {
-    let (pool, mut stopping) = (Pool::new(Local::connect(&job.conf).await?, id), job.stopping.clone());
+    let pool = Pool::new(Local::connect(&job.conf).await?, id);
+    let mut stopping = job.stopping.clone();
     if pool.rados.map().pool(id).is_none() {
         return Ok(false);
     }

@@ -21,8 +21,10 @@ fn cpu() -> f64 {
 fn main() -> Result<(), Box<dyn Error>> {
     let a: Vec<String> = std::env::args().collect();
     let [_, pool, name, what, bytes, depth, seconds] = &a[..] else { return Err("see the source".into()) };
-    let (bytes, depth): (u64, u64) = (bytes.parse()?, depth.parse()?);
-    let (writes, time) = (what == "write", Duration::from_secs(seconds.parse()?));
+    let bytes: u64 = bytes.parse()?;
+    let depth: u64 = depth.parse()?;
+    let writes = what == "write";
+    let time = Duration::from_secs(seconds.parse()?);
     tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
         let cluster = Cluster::connect(Conf::usual()?).await?;
         let pool = cluster.pool(pool).await?;
@@ -35,12 +37,16 @@ fn main() -> Result<(), Box<dyn Error>> {
             image.close().await?;
         }
         let image = Image::open(&pool, name, &Open::default()).await?;
-        let (began, before) = (Instant::now(), cpu());
+        let began = Instant::now();
+        let before = cpu();
         let done = image.with(async move |image| {
-            let (count, data) = (Rc::new(Cell::new(0u64)), Bytes::from(vec![7; bytes as usize]));
+            let count = Rc::new(Cell::new(0u64));
+            let data = Bytes::from(vec![7; bytes as usize]);
             let mut tasks = Vec::new();
             for worker in 0..depth {
-                let (image, count, data) = (image.clone(), count.clone(), data.clone());
+                let image = image.clone();
+                let count = count.clone();
+                let data = data.clone();
                 tasks.push(tokio::task::spawn_local(async move {
                     let mut x = worker.wrapping_mul(0x9e37_79b9_7f4a_7c15) + 1;
                     while began.elapsed() < time {
@@ -62,7 +68,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             Ok(count.get())
         });
         let done = done.await?;
-        let (seconds, used) = (began.elapsed().as_secs_f64(), cpu() - before);
+        let seconds = began.elapsed().as_secs_f64();
+        let used = cpu() - before;
         println!("{:.0} IOPS, {:.1} us CPU for one", done as f64 / seconds, used * 1e6 / done as f64);
         image.close().await?;
         Ok(())

@@ -124,7 +124,8 @@ async fn unlock(image: &LocalImage, Layer { version, passphrase }: Layer) -> Res
     for slot in header.slots.clone() {
         let area = header.area(&slot);
         let area = image.read(area.start, area.end - area.start).await?;
-        let (header, passphrase) = (header.clone(), passphrase.clone());
+        let header = header.clone();
+        let passphrase = passphrase.clone();
         if let Some(volume) = heavy(move || header.unlock(&slot, &passphrase, &area)).await? {
             return Ok(volume);
         }
@@ -158,7 +159,8 @@ pub async fn format(
 
 /// The time that a key of this cost takes on this machine.
 fn time(cost: Cost, key_size: usize) -> Result<Duration, LuksError> {
-    let (kdf, start) = (Kdf::new(cost, vec![0; 32])?, Instant::now());
+    let kdf = Kdf::new(cost, vec![0; 32])?;
+    let start = Instant::now();
     kdf.derive(b"passphrase", key_size)?;
     Ok(start.elapsed())
 }
@@ -167,7 +169,8 @@ fn time(cost: Cost, key_size: usize) -> Result<Duration, LuksError> {
 fn work(version: Version, key_size: usize) -> Result<Work, LuksError> {
     let pbkdf2 = |rounds| Cost::Pbkdf2 { hash: Hash::Sha256, rounds };
     // Enough rounds to be measured.
-    let (mut tried, mut took) = (ROUNDS_MIN, Duration::ZERO);
+    let mut tried = ROUNDS_MIN;
+    let mut took = Duration::ZERO;
     while took < DIGEST_TIME / 4 {
         tried *= 4;
         took = time(pbkdf2(tried), key_size)?;

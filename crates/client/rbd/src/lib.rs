@@ -47,7 +47,8 @@ pub async fn create(pool: &Pool<Cluster>, name: &str, size: u64, how: &Create) -
 /// Removes an image, or moves it to the trash where the options say so. EBUSY while somebody has it open,
 /// ENOTEMPTY while it has snapshots.
 pub async fn remove(pool: &Pool<Cluster>, name: &str) -> Result<(), Errno> {
-    let (there, name) = (on_thread(pool), name.to_owned());
+    let there = on_thread(pool);
+    let name = name.to_owned();
     let work = pool.rados.run(move |l| async move { removal::remove(&there(l), &name, |_, _| ()).await });
     work.await.unwrap_or(Err(Errno::ESHUTDOWN))
 }
@@ -55,13 +56,17 @@ pub async fn remove(pool: &Pool<Cluster>, name: &str) -> Result<(), Errno> {
 impl Image {
     /// Opens an image by its name.
     pub async fn open(pool: &Pool<Cluster>, name: &str, how: &Open) -> Result<Image, Errno> {
-        let (there, name, how) = (on_thread(pool), name.to_owned(), how.clone());
+        let there = on_thread(pool);
+        let name = name.to_owned();
+        let how = how.clone();
         let open = async move |local| LocalImage::open(&there(local), &name, &how).await;
         Resident::make(&pool.rados, open).await.unwrap_or(Err(Errno::ESHUTDOWN)).map(Image)
     }
     /// Opens an image by its id.
     pub async fn open_id(pool: &Pool<Cluster>, id: &str, how: &Open) -> Result<Image, Errno> {
-        let (there, id, how) = (on_thread(pool), id.to_owned(), how.clone());
+        let there = on_thread(pool);
+        let id = id.to_owned();
+        let how = how.clone();
         let open = async move |local| LocalImage::open_id(&there(local), &id, &how).await;
         Resident::make(&pool.rados, open).await.unwrap_or(Err(Errno::ESHUTDOWN)).map(Image)
     }

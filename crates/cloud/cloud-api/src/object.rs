@@ -93,7 +93,8 @@ impl<'a> Reader<'a> {
 
 /// The schema of an object.
 pub fn schema(properties: impl IntoIterator<Item = Property>, extent: Extent) -> Json {
-    let (mut schemas, mut required) = (Object::new(), Vec::new());
+    let mut schemas = Object::new();
+    let mut required = Vec::new();
     let mut additional = Json::Bool(extent == Extent::Open);
     for Property { name, schema, is_required } in properties {
         if name == Property::ADDITIONAL {

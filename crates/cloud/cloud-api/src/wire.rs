@@ -114,7 +114,8 @@ impl Invalid {
     /// With a reason that is a sentence of its own.
     pub fn new(json: &Json, reason: impl Into<String>) -> Invalid {
         let value = json.as_str().map_or_else(|| repr(json), str::to_owned);
-        let (value, reason) = (shortened(&value), reason.into());
+        let value = shortened(&value);
+        let reason = reason.into();
         Invalid { field: None, value, reason, cause: Cause::Value, is_in_query: false }
     }
     /// With a reason that goes on from the value: `is too long`.

@@ -21,8 +21,8 @@ impl ResourceKind for Balancer {
     const MAX: usize = 1;
 
     fn view(ctx: &Ctx<'_>, state: &State, row: &Resource<Self>, standard: api::Standard) -> api::Balancer {
-        let (all, Balancer { address, port, network, subnet, provider, .. }) =
-            (&state.balancer, row.settings.clone());
+        let all = &state.balancer;
+        let Balancer { address, port, network, subnet, provider, .. } = row.settings.clone();
         let placement = all.placements.get(&row.id).filter(|_| policy::allows(ctx, policy::READ_GLOBAL, ""));
         api::Balancer {
             standard,
@@ -73,7 +73,8 @@ fn port(
 
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateBalancer) -> Answer<201, Balancer> {
     state.check_level(CloudLevel::V3, "load balancers")?;
-    let (new, id) = (body.loadbalancer, ctx.new_uuid());
+    let new = body.loadbalancer;
+    let id = ctx.new_uuid();
     let project = new.project_id.as_deref().or(new.tenant_id.as_deref()).or(ctx.caller().project());
     let project = resource::required("project_id", project)?;
     policy::check(ctx, policy::WRITE, project)?;
@@ -103,7 +104,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateBalancer) -> An
     let mut row = resource::blank(ctx, id.clone(), project, settings);
     set_common(&mut row, new.settings.common);
     store(ctx, state, row.clone())?;
-    let (host, ports) = (String::new(), vec![port.id]);
+    let host = String::new();
+    let ports = vec![port.id];
     state.balancer.placements.put(Placement {
         id: id.clone(),
         host,
@@ -133,7 +135,9 @@ pub fn delete(
     Query(query): Query<api::Deletion>,
 ) -> Result<NoContent, Halt> {
     let row = of_path::<Balancer>(ctx, state)?;
-    let (all, id, parts) = (&mut state.balancer, &row.id, By::Balancer(&row.id));
+    let all = &mut state.balancer;
+    let id = &row.id;
+    let parts = By::Balancer(&row.id);
     if !query.cascade && all.listeners.totals(parts).count + all.pools.totals(parts).count > 0 {
         return Err(invalid(format!("Cannot delete Load Balancer {id} with children")).into());
     }

@@ -23,7 +23,8 @@ fn items<T: ResourceKind>(all: &Tables, balancer: Option<&str>) -> Vec<Item<T>> 
 
 /// The first interface has the default route. Another leads to the members that name its subnet.
 fn interface(state: &State, balancer: &str, port: &Port, is_first: bool) -> Interface {
-    let (mut ips, mut routes) = (Vec::new(), Vec::new());
+    let mut ips = Vec::new();
+    let mut routes = Vec::new();
     for fixed in &port.ips {
         let Some(subnet) = state.network.subnets.get(&fixed.subnet) else { continue };
         ips.extend(IpNet::new(fixed.address, subnet.cidr.prefix_len()));
@@ -60,7 +61,8 @@ fn monitors(all: &Tables, balancer: Option<&str>) -> Vec<Item<stored::Monitor>> 
 }
 
 fn desired(state: &State, placement: &Placement) -> Balancer {
-    let (all, id) = (&state.balancer, placement.id.as_str());
+    let all = &state.balancer;
+    let id = placement.id.as_str();
     let row = all.balancers.get(id).expect("a placement comes and goes with its balancer");
     let serving = (row.is_up && !placement.is_withdrawn).then_some(id);
     let ports = ports(state, placement).filter(|_| !placement.is_withdrawn).enumerate();
@@ -127,7 +129,8 @@ fn observed(all: &Tables, old: Observed, host: &str, mut report: Report) -> Obse
     stats.retain(|listener, _| has_listener(listener));
     stats.values_mut().for_each(|stats| stats.active = 0);
     for (listener, now) in &report.stats {
-        let (sum, before) = (stats.entry(listener.clone()).or_default(), before.get(listener));
+        let sum = stats.entry(listener.clone()).or_default();
+        let before = before.get(listener);
         sum.active = now.active;
         for (n, (sum, now)) in sum.totals.iter_mut().zip(now.totals).enumerate() {
             *sum = sum.saturating_add(now.checked_sub(before.map_or(0, |b| b.totals[n])).unwrap_or(now));

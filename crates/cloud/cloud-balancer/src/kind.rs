@@ -51,7 +51,8 @@ pub fn find<T: ResourceKind>(state: &State, id: &str) -> Result<Resource<T>, Fau
 
 /// The one in the path.
 pub fn of_path<T: ResourceKind>(ctx: &Ctx<'_>, state: &State) -> Result<Resource<T>, Fault> {
-    let (row, parent) = (find::<T>(state, ctx.param("id"))?, ctx.param("parent"));
+    let row = find::<T>(state, ctx.param("id"))?;
+    let parent = ctx.param("parent");
     if parent.is_empty() || row.parent == parent { Ok(row) } else { Err(missing::<T>(&row.id)) }
 }
 

@@ -76,7 +76,8 @@ fn change(state: &State, row: &mut Resource<Listener>, new: api::ListenerSetting
     if let Some(Some(id)) = &new.default_pool_id {
         pools::check_in(state, &row.balancer, id)?;
     }
-    let (own, defaults) = (&mut row.settings, Timeouts::default());
+    let own = &mut row.settings;
+    let defaults = Timeouts::default();
     set(&mut own.default_pool, new.default_pool_id.map(Some), None);
     set(&mut own.connection_limit, new.connection_limit.map(|n| n.map(|n| n.try_into().ok())), None);
     if let Some(cidrs) = new.allowed_cidrs {
@@ -116,7 +117,8 @@ pub fn insert(
         insert_headers: BTreeMap::new(),
         timeouts: Timeouts::default(),
     };
-    let (nested, mut row) = (settings.default_pool.clone(), resource::new(ctx, balancer, settings));
+    let nested = settings.default_pool.clone();
+    let mut row = resource::new(ctx, balancer, settings);
     change(state, &mut row, new.settings)?;
     row.settings.default_pool = nested.or(row.settings.default_pool);
     let id = store(ctx, state, row.clone())?;

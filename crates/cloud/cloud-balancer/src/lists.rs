@@ -84,8 +84,11 @@ fn of_rows<T: ResourceKind>(
     state: &State,
     key: By<'_>,
 ) -> Result<Success<Page<T::View>>, Halt> {
-    let (table, known) = (T::table(&state.balancer), T::View::schema(0)["properties"].take());
-    let (order, filters, tags) = (order(ctx, &known)?, filters(ctx, &known)?, TagFilter::of(ctx.request));
+    let table = T::table(&state.balancer);
+    let known = T::View::schema(0)["properties"].take();
+    let order = order(ctx, &known)?;
+    let filters = filters(ctx, &known)?;
+    let tags = TagFilter::of(ctx.request);
     let paging = Paging::of(ctx.request, PAGE_MAX)?;
     let is_visible = |row: &&Resource<T>| policy::allows(ctx, READ, &row.project);
     let marker = paging.marker.as_ref().map(|id| {

@@ -129,7 +129,8 @@ pub fn insert_all(
     all: Vec<api::NewMember>,
 ) -> Result<(), Fault> {
     let old = children::<Member>(&state.balancer, &pool.id).map(|row| (row.settings.endpoint(), row.clone()));
-    let (mut old, mut seen): (BTreeMap<_, _>, _) = (old.collect(), BTreeSet::new());
+    let mut old: BTreeMap<_, _> = old.collect();
+    let mut seen = BTreeSet::new();
     for new in all {
         let at = endpoint(&new);
         if !seen.insert(at) {
@@ -141,7 +142,8 @@ pub fn insert_all(
 }
 
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: api::CreateMember) -> Answer<201, Member> {
-    let (pool, at) = (find::<Pool>(state, ctx.param("parent"))?, endpoint(&body.member));
+    let pool = find::<Pool>(state, ctx.param("parent"))?;
+    let at = endpoint(&body.member);
     if children::<Member>(&state.balancer, &pool.id).any(|other| other.settings.endpoint() == at) {
         return Err(duplicate(at).into());
     }

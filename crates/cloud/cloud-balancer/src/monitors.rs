@@ -21,7 +21,8 @@ impl ResourceKind for Monitor {
     const MAX: usize = api::POOLS_MAX;
 
     fn view(_: &Ctx<'_>, _: &State, row: &Resource<Self>, standard: api::Standard) -> api::Monitor {
-        let (own, http) = (&row.settings, row.settings.http.as_ref());
+        let own = &row.settings;
+        let http = row.settings.http.as_ref();
         let request = http.filter(|_| own.kind.is_http());
         api::Monitor {
             standard,
@@ -41,7 +42,8 @@ impl ResourceKind for Monitor {
 }
 
 fn default_probe() -> HttpProbe {
-    let (path, expected_codes) = ("/".to_owned(), "200".to_owned());
+    let path = "/".to_owned();
+    let expected_codes = "200".to_owned();
     HttpProbe { method: HttpMethod::Get, path, expected_codes, is_version_1_1: None, domain_name: None }
 }
 
@@ -52,7 +54,8 @@ fn change(state: &State, row: &mut Resource<Monitor>, new: api::MonitorSettings)
     own.timeout = new.timeout.map_or(own.timeout, narrow);
     own.max_retries = new.max_retries.map_or(own.max_retries, narrow);
     set_number(&mut own.max_retries_down, new.max_retries_down, RETRIES_DOWN);
-    let (mut http, defaults) = (own.http.take().unwrap_or_else(default_probe), default_probe());
+    let mut http = own.http.take().unwrap_or_else(default_probe);
+    let defaults = default_probe();
     set(&mut http.method, new.http_method, defaults.method);
     set(&mut http.path, new.url_path, defaults.path);
     set(&mut http.expected_codes, new.expected_codes, defaults.expected_codes);

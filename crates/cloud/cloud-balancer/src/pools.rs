@@ -18,7 +18,8 @@ impl ResourceKind for Pool {
     const MAX: usize = api::POOLS_MAX;
 
     fn view(_: &Ctx<'_>, state: &State, row: &Resource<Self>, standard: api::Standard) -> api::Pool {
-        let (all, own) = (&state.balancer, &row.settings);
+        let all = &state.balancer;
+        let own = &row.settings;
         let persistence = |p: &Persistence| api::Persistence {
             kind: p.kind,
             cookie_name: p.cookie_name.clone(),
@@ -101,8 +102,8 @@ fn persistence(
 
 fn change(state: &State, row: &mut Resource<Pool>, new: api::PoolSettings) -> Result<(), Fault> {
     set_common(row, new.common);
-    let (is_v6, own) =
-        (find::<Balancer>(state, &row.balancer)?.settings.address.is_ipv6(), &mut row.settings);
+    let is_v6 = find::<Balancer>(state, &row.balancer)?.settings.address.is_ipv6();
+    let own = &mut row.settings;
     own.algorithm = new.lb_algorithm.unwrap_or(own.algorithm);
     if (own.protocol, own.algorithm) == (Protocol::Udp, Algorithm::LeastConnections) {
         return Err(Fault::absent("LEAST_CONNECTIONS for UDP"));

@@ -33,7 +33,8 @@ fn render(quota: Option<&Quota>, project_id: Option<String>) -> Json {
     let [load_balancer, listener, pool, member, health_monitor, l7policy, l7rule] =
         ["load_balancer", "listener", "pool", "member", "health_monitor", "l7policy", "l7rule"]
             .map(|name| limit(quota, name));
-    let (loadbalancer, healthmonitor) = (load_balancer, health_monitor);
+    let loadbalancer = load_balancer;
+    let healthmonitor = health_monitor;
     api::Quota {
         project_id,
         load_balancer,
@@ -51,7 +52,8 @@ fn render(quota: Option<&Quota>, project_id: Option<String>) -> Json {
 
 /// The projects that have limits of their own.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Quota>>, Halt> {
-    let (paging, named) = (Paging::of(ctx.request, lists::PAGE_MAX)?, ctx.request.query("project_id"));
+    let paging = Paging::of(ctx.request, lists::PAGE_MAX)?;
+    let named = ctx.request.query("project_id");
     let rows = state.balancer.quotas.select_all().seek(paging.marker.as_deref().map(|id| (0, id)), true);
     let rows = rows.filter(|quota| named.as_ref().is_none_or(|id| *id == quota.project));
     let rows = rows.filter(|quota| policy::allows(ctx, policy::READ, &quota.project));
@@ -73,7 +75,8 @@ pub fn update(
     body: api::UpdateQuota,
 ) -> Result<Accepted<One<api::Quota>>, Halt> {
     state.check_level(CloudLevel::V3, "load balancers")?;
-    let (project, new) = (ctx.param("project_id").to_owned(), body.quota);
+    let project = ctx.param("project_id").to_owned();
+    let new = body.quota;
     let mut quota =
         state.balancer.quotas.get(&project).cloned().unwrap_or(Quota { project, ..Quota::default() });
     for (name, value) in [

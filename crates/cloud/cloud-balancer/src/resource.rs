@@ -84,7 +84,8 @@ pub fn store<T: ResourceKind>(
     state: &mut State,
     mut row: Resource<T>,
 ) -> Result<String, Fault> {
-    let (all, id) = (&mut state.balancer, row.id.clone());
+    let all = &mut state.balancer;
+    let id = row.id.clone();
     let revision = all.placements.get(&row.balancer).map_or(0, |placement| placement.revision) + 1;
     match T::table(all).get(&id) {
         Some(old) if *old == row => return Ok(id),

@@ -82,7 +82,8 @@ impl<'s> Statuses<'s> {
             applied if applied < row.revisions[0] => Provisioning::PendingCreate,
             _ => Provisioning::PendingUpdate,
         };
-        let (id, name) = (row.id.clone(), row.name.clone());
+        let id = row.id.clone();
+        let name = row.name.clone();
         Status { id, name, provisioning_status, operating_status: self.operating(row) }
     }
 }
@@ -90,7 +91,8 @@ impl<'s> Statuses<'s> {
 /// `GET .../loadbalancers/{id}/status`.
 pub fn tree(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::StatusResponse>, Halt> {
     let balancer = of_path::<Balancer>(ctx, state)?;
-    let (all, statuses) = (&state.balancer, Statuses::of(state, &balancer.id));
+    let all = &state.balancer;
+    let statuses = Statuses::of(state, &balancer.id);
     let member = |m: &Resource<Member>| api::MemberStatus {
         status: statuses.status(m),
         address: m.settings.address.to_string(),

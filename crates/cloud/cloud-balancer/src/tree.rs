@@ -16,11 +16,13 @@ const PATHS_MAX: usize = 5000;
 const SUBNETS_MAX: usize = 8;
 
 fn check(all: &Tables, balancer: &Resource<Balancer>) -> Result<(), Fault> {
-    let (mut ports, mut paths) = (BTreeSet::new(), 0);
+    let mut ports = BTreeSet::new();
+    let mut paths = 0;
     for row in parts::<Listener>(all, &balancer.id) {
         let listener = &row.settings;
         if !ports.insert((listener.transport(), listener.port)) {
-            let (transport, port) = (listener.transport().to_uppercase(), listener.port);
+            let transport = listener.transport().to_uppercase();
+            let port = listener.port;
             return Err(Fault::conflict(format!(
                 "Another listener is already using {transport} port {port}."
             )));
@@ -41,7 +43,8 @@ fn check(all: &Tables, balancer: &Resource<Balancer>) -> Result<(), Fault> {
                     | (Tcp | Https, Tcp | Https)
                     | (Tcp | Http | Https, Proxy | ProxyV2)
             ) {
-                let (listener, pool) = (pair.0.word(), pair.1.word());
+                let listener = pair.0.word();
+                let pool = pair.1.word();
                 return Err(invalid(format!(
                     "The pool protocol {pool} does not go with the listener's, {listener}."
                 )));

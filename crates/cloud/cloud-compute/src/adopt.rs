@@ -24,7 +24,8 @@ fn find(state: &State, id: &str) -> Result<Server, Fault> {
 
 /// Gives an imported server a host, where it runs or stands as soon as its disks are closed.
 pub fn start(ctx: &Ctx<'_>, state: &mut State, id: &str, runs: bool) -> Result<(), Fault> {
-    let (mut s, now) = (find(state, id)?, Timestamp::from(ctx.now));
+    let mut s = find(state, id)?;
+    let now = Timestamp::from(ctx.now);
     if s.host.is_some() {
         return Err(Fault::conflict("It is still being handed back. Try again when it has stopped."));
     }
@@ -49,7 +50,8 @@ pub fn give_back(ctx: &Ctx<'_>, state: &mut State, id: &str) -> Result<(), Fault
     let stop = [Step::Host(Power::Off), Step::Host(Power::Gone), Step::Leave];
     let steps =
         stop.into_iter().filter(|_| s.host.is_some()).map(|step| (TaskState::ShelvingOffloading, step));
-    let (steps, action) = (steps.collect(), history::begin(ctx, state, &s, "shelveOffload"));
+    let steps = steps.collect();
+    let action = history::begin(ctx, state, &s, "shelveOffload");
     tasks::begin(state, s, ctx.now.into(), steps, Some(VmState::ShelvedOffloaded), action);
     Ok(())
 }

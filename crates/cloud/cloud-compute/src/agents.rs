@@ -56,7 +56,8 @@ pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     let host = state.compute.hosts.get(ctx.param("host"));
     let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
     let host = host.ok_or_else(Fault::unauthorized)?;
-    let (level, reads) = (state.level(), levels::announced(ctx.request.header(levels::HEADER)));
+    let level = state.level();
+    let reads = levels::announced(ctx.request.header(levels::HEADER));
     if reads < level.number() {
         return Err(Fault::conflict(format!(
             "Format level {level} is in use, and this agent reads up to level {reads}. Start it with the new \
@@ -137,8 +138,8 @@ pub fn handle_report(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     cpu::handle_report(state, &host.name, &report);
     let now = Timestamp::from(ctx.now);
     let is_fencing = state.compute.is_fencing(&host.name);
-    let (has_changed, is_back) =
-        (report.host.is_some() && report.host != host.facts, !host.up && !is_fencing);
+    let has_changed = report.host.is_some() && report.host != host.facts;
+    let is_back = !host.up && !is_fencing;
     if has_changed {
         (host.facts, host.generation) = (report.host, host.generation + 1);
     }

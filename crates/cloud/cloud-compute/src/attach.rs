@@ -59,7 +59,8 @@ pub fn volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 /// `GET /servers/{server_id}/os-volume_attachments/{volume_id}`.
 pub fn volume(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (s, volume) = (find(ctx, state)?, ctx.param("volume_id"));
+    let s = find(ctx, state)?;
+    let volume = ctx.param("volume_id");
     let found = s.disks.iter().find(|d| d.volume() == Some(volume)).and_then(|d| json(ctx, s, d, false));
     Ok(Answer::json(200, &json!({"volumeAttachment": found.ok_or_else(|| missing(volume))?})))
 }
@@ -123,7 +124,8 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: a swap for another volume; from 2.85 also
 /// whether it goes with the server.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
+    let mut s = find(ctx, state)?.clone();
+    let id = ctx.param("volume_id");
     check_lock(ctx, &s)?;
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
@@ -174,7 +176,8 @@ fn swap(ctx: &Ctx<'_>, state: &mut State, s: &Server, old: &str, new: &str) -> R
 /// `DELETE /servers/{server_id}/os-volume_attachments/{volume_id}`. May be asked again while the guest keeps
 /// it.
 pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
+    let mut s = find(ctx, state)?.clone();
+    let id = ctx.param("volume_id");
     check_lock(ctx, &s)?;
     let Some(at) = s.disks.iter().position(|d| d.volume() == Some(id)) else {
         return Err(missing(id).into());
@@ -216,7 +219,8 @@ fn interface_json(ctx: &Ctx<'_>, state: &State, s: &Server, n: &Nic) -> Option<V
 }
 /// `GET /servers/{server_id}/os-interface/{port_id}`.
 pub fn interface(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (s, id) = (find(ctx, state)?, ctx.param("port_id"));
+    let s = find(ctx, state)?;
+    let id = ctx.param("port_id");
     let found = s.nics.iter().find(|n| n.port == id).and_then(|n| interface_json(ctx, state, s, n));
     let found = found.ok_or_else(|| Fault::not_found(format!("Port id {id} could not be found.")))?;
     Ok(Answer::json(200, &json!({"interfaceAttachment": found})))
@@ -256,7 +260,8 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     known.extend(ctx.is_from(49).then_some("tag"));
     input::only(f, &known)?;
     let text = |name| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
-    let (network, port) = (text("net_id")?, text("port_id")?);
+    let network = text("net_id")?;
+    let port = text("port_id")?;
     if network.is_some() && port.is_some() {
         return Err(Fault::bad_request("Must not input both network_id and port_id").into());
     }
@@ -285,7 +290,8 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE /servers/{server_id}/os-interface/{port_id}`.
 pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("port_id"));
+    let mut s = find(ctx, state)?.clone();
+    let id = ctx.param("port_id");
     check_lock(ctx, &s)?;
     check(&s, "detach_interface", PORT_LIVES)?;
     let Some(at) = s.nics.iter().position(|n| n.port == id) else {

@@ -20,7 +20,8 @@ pub fn find_if<'s>(
     state: &'s State,
     test: impl Fn(&Server) -> bool,
 ) -> Result<&'s Server, Fault> {
-    let (id, caller) = (ctx.param("server_id"), ctx.caller());
+    let id = ctx.param("server_id");
+    let caller = ctx.caller();
     let is_admin = caller.has("admin");
     let sees = |s: &&Server| test(s) && (is_admin || caller.project() == Some(&s.project));
     let found = state.compute.servers.get(id).filter(sees);

@@ -67,11 +67,13 @@ pub fn evacuate(
     // A server that is held already has never reached this host.
     let needs_hold = !is_fenced && state.compute.holds.get(&s.id).is_none();
     if needs_hold {
-        let (server, host) = (s.id.clone(), source.name.clone());
+        let server = s.id.clone();
+        let host = source.name.clone();
         state.compute.holds.put(Hold { server: server.clone(), source: host.clone(), since: now });
         state.compute.leftovers.put(Leftover { host, server, number: s.number, is_inert: false });
     }
-    let (kind, initiator) = (MigrationKind::Evacuation, migrations::initiator(ctx));
+    let kind = MigrationKind::Evacuation;
+    let initiator = migrations::initiator(ctx);
     migrations::record(state, &s, kind, Some(target.clone()), ctx.new_uuid(), initiator, now);
     let action = history::begin(ctx, state, &s, ACTION);
     let (power, then) = match s.vm_state == VmState::Stopped || ctx.is_from(95) {

@@ -136,7 +136,8 @@ pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFail
         .chain(all.holds.iter().map(|hold| &hold.source))
         .collect();
     for host in concerned.into_iter().filter_map(|name| all.hosts.get(name)).cloned().collect::<Vec<_>>() {
-        let (name, at) = (host.name.as_str(), Timestamp::from(now));
+        let name = host.name.as_str();
+        let at = Timestamp::from(now);
         let has_failed = silence(name) >= options.timeout;
         match state.compute.fences.get(name).cloned() {
             Some(mut fence) if fence.phase >= Phase::Raising => {
@@ -174,9 +175,12 @@ fn enter(state: &mut State, fence: Fence, phase: Phase, now: Timestamp) {
 /// Has a host probed, unless that is under way or done.
 fn suspect(state: &mut State, host: &str, now: Timestamp) {
     let own = own_addresses(&state.compute, host);
-    let (addresses, error) = (own.clone().ok(), own.err());
+    let addresses = own.clone().ok();
+    let error = own.err();
     if state.compute.fences.get(host).is_none_or(|fence| fence.addresses != addresses) {
-        let (host, phase, clusters) = (host.to_owned(), Phase::Suspected, BTreeMap::new());
+        let host = host.to_owned();
+        let phase = Phase::Suspected;
+        let clusters = BTreeMap::new();
         save(
             state,
             Fence { host, phase, since: now, addresses, restarts: false, last_error: error, clusters },

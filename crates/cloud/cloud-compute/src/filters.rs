@@ -41,7 +41,8 @@ fn regex(key: &str, text: &str) -> Result<Regex, Fault> {
 /// The text that a pattern stands for, if it has no operator.
 fn literal(pattern: &str) -> Option<String> {
     let is_operator = |c: &char| r"\.+*?()|[]{}^$".contains(*c);
-    let (mut chars, mut text) = (pattern.chars(), String::new());
+    let mut chars = pattern.chars();
+    let mut text = String::new();
     while let Some(c) = chars.next() {
         text.push(match c {
             '\\' => chars.next().filter(is_operator)?,
@@ -77,7 +78,8 @@ fn at_time(key: &str, text: &str, field: fn(&Server) -> Option<Timestamp>) -> Re
             field(s).map(Timestamp::whole_seconds) == Some(wanted.whole_seconds())
         }));
     }
-    let (regex, printed) = (regex(key, text)?, |t: Timestamp| t.seconds().replace('T', " ").replace('Z', ""));
+    let regex = regex(key, text)?;
+    let printed = |t: Timestamp| t.seconds().replace('T', " ").replace('Z', "");
     Ok(Box::new(move |_, s| field(s).is_some_and(|t| regex.is_match(&printed(t)))))
 }
 
@@ -113,7 +115,8 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         "power_state" => number(key, &text, |s| s.power_state().into())?,
         "progress" => number(key, &text, |_| 0)?,
         "ip" | "ip6" => {
-            let (regex, is_v6) = (regex(key, &text)?, key == "ip6");
+            let regex = regex(key, &text)?;
+            let is_v6 = key == "ip6";
             Box::new(move |state, s| {
                 let mut addresses =
                     other_services::addresses(state, s, false).into_values().flatten().map(|a| a.addr);
@@ -135,7 +138,8 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         }
         "config_drive" | "auto_disk_config" => {
             // A server without a config drive shows empty text.
-            let (wanted, is_drive) = (!text.is_empty() && boolean(key, &text)?, key == "config_drive");
+            let wanted = !text.is_empty() && boolean(key, &text)?;
+            let is_drive = key == "config_drive";
             Box::new(move |_, s| wanted == if is_drive { s.config_drive } else { s.auto_disk })
         }
         _ if is_among(JOINED, key) || key.starts_with('_') => {
@@ -167,7 +171,8 @@ pub fn select<'s>(
     ctx: &Ctx<'_>,
     state: &'s State,
 ) -> Result<(Candidates<'s, Server>, impl Fn(&Server) -> bool + use<'s>), Fault> {
-    let (request, is_admin) = (ctx.request, ctx.caller().has("admin"));
+    let request = ctx.request;
+    let is_admin = ctx.caller().has("admin");
     let is_all = request.switch("all_tenants")?;
     if is_all && !is_admin {
         let message = "Policy doesn't allow os_compute_api:servers:detail:get_all_tenants to be performed.";
@@ -177,7 +182,8 @@ pub fn select<'s>(
     for (key, text) in request.queries().collect::<BTreeMap<_, _>>() {
         filters.extend(filter(ctx, &key, text, is_all)?);
     }
-    let (statuses, changes) = (statuses(ctx)?, query::changes(ctx)?);
+    let statuses = statuses(ctx)?;
+    let changes = query::changes(ctx)?;
     let tags = if ctx.is_from(26) { TagFilter::of(request) } else { TagFilter::default() };
     let includes_deleted = statuses.iter().flatten().any(|s| s == "DELETED");
     if includes_deleted && !is_admin {

@@ -57,7 +57,8 @@ fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Flavor>, F
         &["is_public", "minRam", "minDisk", "limit", "marker", "offset", "sort_key", "sort_dir"],
     )?;
     let least = |name: &str| ctx.request.query(name).map_or(Ok(0), |t| http_core::query::unsigned(name, &t));
-    let (ram, disk) = (least("minRam")?, least("minDisk")?);
+    let ram = least("minRam")?;
+    let disk = least("minDisk")?;
     let is_public = ctx.public_filter()?;
     let fits = |f: &Flavor| {
         let is_wanted = match is_public {
@@ -187,7 +188,8 @@ pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(answer)
 }
 fn no_spec(ctx: &Ctx<'_>) -> Fault {
-    let (id, key) = (ctx.param("flavor_id"), ctx.param("key"));
+    let id = ctx.param("flavor_id");
+    let key = ctx.param("key");
     Fault::not_found(format!("Flavor {id} has no extra specs with key {key}."))
 }
 /// `GET /flavors/{flavor_id}/os-extra_specs/{key}`.

@@ -44,7 +44,8 @@ pub fn check_sizes(state: &State, s: &Server, disks: &[NewDisk]) -> Result<(), F
     for disk in disks {
         let Some((format, _)) = of_disk(state, s, &disk.name) else { continue };
         if disk.bytes > format.tib_max() << 40 {
-            let (format, most) = (format.word(), format.tib_max());
+            let most = format.tib_max();
+            let format = format.word();
             return Err(Fault::bad_request(format!("A local disk with {format} has at most {most} TiB.")));
         }
     }

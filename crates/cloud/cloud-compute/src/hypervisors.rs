@@ -191,7 +191,8 @@ fn service(ctx: &Ctx<'_>, all: &Tables, h: &Host) -> Value {
 /// `GET /os-services`. There is no scheduler or conductor: the cloud does their work in its own process.
 pub fn services(ctx: &Ctx<'_>, state: &State) -> Reply {
     query::only_keys(ctx, 75, &["binary", "host"])?;
-    let (binary, host) = (ctx.request.query("binary"), ctx.request.query("host"));
+    let binary = ctx.request.query("binary");
+    let host = ctx.request.query("host");
     let fits =
         |h: &&Host| host.as_ref().is_none_or(|w| *w == h.name) && binary.as_ref().is_none_or(|b| b == BINARY);
     let all = state.compute.hosts.iter().filter(fits).map(|h| service(ctx, &state.compute, h));
@@ -199,7 +200,8 @@ pub fn services(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 
 fn changed(ctx: &Ctx<'_>, state: &mut State, h: Host, shown: Value) -> Answer {
-    let (name, is_down) = (h.name.clone(), h.forced_down);
+    let name = h.name.clone();
+    let is_down = h.forced_down;
     other_services::host_lives(state, &name, h.is_up());
     state.compute.hosts.put(Host { since: Timestamp::from(ctx.now), ..h });
     if is_down {
@@ -210,7 +212,8 @@ fn changed(ctx: &Ctx<'_>, state: &mut State, h: Host, shown: Value) -> Answer {
 }
 /// `PUT /os-services/{id}`: from 2.53 by its id, before that `id` is what is to be done with a host.
 pub fn update_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, whole) = (ctx.param("id"), Fields::whole(ctx.request)?);
+    let id = ctx.param("id");
+    let whole = Fields::whole(ctx.request)?;
     let f = Fields(&whole);
     let missing = |what: &str| Fault::not_found(format!("Service {what} could not be found."));
     if ctx.is_from(53) {

@@ -76,7 +76,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::KeyPairs>, Halt
 /// The key pair that the path names.
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s KeyPair, Fault> {
     query::only_keys(ctx, 75, &["user_id"])?;
-    let (user, name) = (owner(ctx, ctx.request.query("user_id"))?, ctx.param("name"));
+    let user = owner(ctx, ctx.request.query("user_id"))?;
+    let name = ctx.param("name");
     let found = state.compute.keys.get(&KeyPair::key_of(&user, name));
     found.ok_or_else(|| Fault::not_found(format!("Keypair {name} not found for user {user}")))
 }
@@ -109,7 +110,8 @@ pub fn create(
             Fault::bad_request("Keypair data is invalid: Keypair name contains unsafe characters").into()
         );
     }
-    let (user, key_type) = (owner(ctx, user_id)?, key_type.unwrap_or(KeyType::Ssh));
+    let user = owner(ctx, user_id)?;
+    let key_type = key_type.unwrap_or(KeyType::Ssh);
     if state.compute.keys.get(&KeyPair::key_of(&user, &name)).is_some() {
         return Err(Fault::conflict(format!("Key pair '{name}' already exists.")).into());
     }
@@ -132,7 +134,8 @@ pub fn create(
     };
     let kind = key_type.as_str().to_owned();
     let fingerprint = fingerprint(key_type, &public).map_err(invalid_key)?;
-    let (number, created) = (state.compute.number("keypair"), Timestamp::from(ctx.now));
+    let number = state.compute.number("keypair");
+    let created = Timestamp::from(ctx.now);
     let key = KeyPair { user, name, kind, public, fingerprint, number, created };
     let keypair = api::CreatedKeyPair { summary: summary(&key), user_id: key.user.clone(), private_key };
     state.compute.keys.put(key);

@@ -9,7 +9,8 @@ use levels::{CloudLevel, Status};
 use serde_json::json;
 
 fn status(ctx: &Ctx<'_>, state: &State) -> Status {
-    let (announced, view) = (&ctx.local.announced, &ctx.local.members);
+    let announced = &ctx.local.announced;
+    let view = &ctx.local.members;
     let members = view.in_log.iter().map(|name| (format!("cloud.{name}"), view.level(name)));
     // A host whose agent has never come runs nothing.
     let hosts = state.compute.hosts.iter().filter(|h| h.facts.is_some());

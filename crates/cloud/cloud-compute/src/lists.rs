@@ -33,7 +33,8 @@ fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Server>, F
     // The marker may be a server that was deleted since the last page.
     let sees = |s: &&Server| ctx.caller().has("admin") || ctx.caller().project() == Some(&s.project);
     let marker = ctx.request.query("marker").and_then(|id| state.compute.servers.get(&id)).filter(sees);
-    let (request, (all, matches)) = (with_valid_order(ctx)?, filters::select(ctx, state)?);
+    let request = with_valid_order(ctx)?;
+    let (all, matches) = filters::select(ctx, state)?;
     let cut = page(&request, &all, matches, marker, query::PAGE_MAX)?;
     cut.ok_or_else(|| query::unknown_marker(ctx))
 }

@@ -27,7 +27,8 @@ fn role(m: &Migration, host: &str) -> Option<Role> {
 /// A host's part in the live migration of a server.
 pub fn part(state: &State, s: &Server, host: &str) -> Option<wire::Migration> {
     let m = migrations::active(state, &s.id).filter(|m| m.status != Queued)?;
-    let (live, role) = (m.live.as_ref()?, role(m, host)?);
+    let live = m.live.as_ref()?;
+    let role = role(m, host)?;
     let phase = match m.status {
         Preparing => Phase::Preparing,
         _ if live.abort.is_some() => Phase::Aborting,
@@ -81,7 +82,8 @@ enum Outcome {
 
 fn end(state: &mut State, m: Migration, outcome: Outcome, now: Timestamp) {
     let Some(mut s) = state.compute.servers.get(&m.server).cloned() else { return };
-    let (has_run, goes_on) = (m.status == Running, s.desired.power);
+    let has_run = m.status == Running;
+    let goes_on = s.desired.power;
     let (status, fault, steps) = match outcome {
         Outcome::Arrived => (Completed, None, vec![Step::Host(goes_on)]),
         Outcome::Stayed(status, why) if !has_run && s.power == goes_on => (status, Some(why), Vec::new()),

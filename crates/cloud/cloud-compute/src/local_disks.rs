@@ -46,8 +46,9 @@ pub fn snapshotted(s: &Server) -> Vec<(String, u64)> {
 
 fn add(state: &State, s: &mut Server, name: &str) -> Result<(), Fault> {
     if !extra_disks(s).any(|other| other == name) {
-        let (id, source, target) =
-            (name.to_owned(), Source::Own(name.to_owned()), hardware::next_target(state, s)?);
+        let id = name.to_owned();
+        let source = Source::Own(name.to_owned());
+        let target = hardware::next_target(state, s)?;
         s.disks.push(Disk { id, target, source, tag: None, plug: Plug::Coming, grown: None });
     }
     Ok(())
@@ -61,7 +62,8 @@ fn remove(s: &mut Server, name: &str) {
 /// Lists the blank disks that the size `to` gives a server of the size `from`. Returns the orders that make
 /// and remove their images, for when the guest is off.
 pub fn fit_blank_disks(state: &State, s: &mut Server, from: &Size, to: &Size) -> Result<Vec<DiskJob>, Fault> {
-    let (swap, added) = (swap_name(s), added_name(s));
+    let swap = swap_name(s);
+    let added = added_name(s);
     let has = |name: &String| extra_disks(s).any(|other| other == name);
     let mut changes = Vec::new();
     // A server whose flavor has swap may have a volume for it.

@@ -140,7 +140,9 @@ fn legacy_mapping(device: &LegacyBlockDevice, is_first: bool) -> Result<Mapping,
 
 /// The disks of a new server, the one that it starts from first.
 pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
-    let (new, old, image) = (&request.block_devices, &request.legacy_block_devices, request.image.as_deref());
+    let new = &request.block_devices;
+    let old = &request.legacy_block_devices;
+    let image = request.image.as_deref();
     if !new.is_empty() && !old.is_empty() {
         let message = "Using different block_device_mapping syntaxes is not allowed in the same request.";
         return Err(Fault::bad_request(message));

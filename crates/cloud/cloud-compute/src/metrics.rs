@@ -103,7 +103,8 @@ fn sums<'a>(snapshot: &'a Snapshot, key: &'static str, unit: f64) -> Samples<'a>
 }
 
 fn agent(all: &Tables, host: &Host) -> Sample {
-    let (state, zone) = (if host.enabled { "enabled" } else { "disabled" }, scheduler::zone(all, &host.name));
+    let state = if host.enabled { "enabled" } else { "disabled" };
+    let zone = scheduler::zone(all, &host.name);
     let reason = host.disabled_reason.as_deref().unwrap_or_default();
     sample(&[&host.service, &host.name, "nova-compute", state, &zone, reason], host.is_up())
 }
@@ -113,7 +114,8 @@ fn fence(fence: &Fence) -> Sample {
 }
 
 fn running(all: &Tables, host: &Host) -> Vec<Sample> {
-    let (mut projects, zone) = (BTreeMap::<&str, u32>::new(), scheduler::zone(all, &host.name));
+    let mut projects = BTreeMap::<&str, u32>::new();
+    let zone = scheduler::zone(all, &host.name);
     let is_running =
         |s: &&Server| s.host.as_ref() == Some(&host.name) && view::status(s).as_str() == "ACTIVE";
     for server in all.servers.by(ServersBy::Host(&host.name)).filter(is_running) {
@@ -123,10 +125,12 @@ fn running(all: &Tables, host: &Host) -> Vec<Sample> {
 }
 
 fn status(all: &Tables, s: &Server) -> Sample {
-    let (status, host) = (view::status(s).as_str(), s.host.as_deref());
+    let status = view::status(s).as_str();
+    let host = s.host.as_deref();
     let number = STATUSES.split(' ').position(|known| known == status).map_or(-1.0, |n| n as f64);
     let zone = host.map(|host| scheduler::zone(all, host)).or_else(|| s.zone.clone()).unwrap_or_default();
-    let (hashed, host) = (host_id(&s.project, host), host.unwrap_or_default());
+    let hashed = host_id(&s.project, host);
+    let host = host.unwrap_or_default();
     let own: [&str; 7] = [&s.id, status, &s.name, &s.project, &s.user, &s.access_v4, &s.access_v6];
     sample(&[&own[..], &[&hashed, host, &s.id, &zone, &s.size.flavor, &s.domain()]].concat(), number)
 }

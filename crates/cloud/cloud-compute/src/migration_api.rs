@@ -94,7 +94,8 @@ fn in_progress_view(state: &State, m: &Migration) -> Option<api::ServerMigration
 
 /// The server and the migration that the path names.
 fn find_both<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<(&'s Server, &'s Migration), Fault> {
-    let (s, id) = (find(ctx, state)?, ctx.param("migration_id"));
+    let s = find(ctx, state)?;
+    let id = ctx.param("migration_id");
     let m = id.parse().ok().and_then(|number| state.compute.migrations.get(&Migration::key_of(number)));
     let missing = || Fault::not_found(format!("Migration {id:.100} not found for instance {}", s.id));
     Ok((s, m.filter(|m| m.server == s.id).ok_or_else(missing)?))
@@ -124,7 +125,8 @@ fn take(
     statuses: &[MigrationStatus],
 ) -> Result<Migration, Fault> {
     let (s, m) = find_both(ctx, state)?;
-    let (s, m) = (s.clone(), m.clone());
+    let s = s.clone();
+    let m = m.clone();
     if migrations::active(state, &s.id).is_none_or(|m| m.live.is_none()) {
         let task = s.task_state().map_or("None", |task| task.word());
         return Err(Fault::conflict(format!(

@@ -78,7 +78,8 @@ pub fn task_finished(state: &mut State, server: &str, now: Timestamp) {
 /// A server's task has failed. Unless that `is_final`, it goes on and may still end well.
 pub fn task_failed(state: &mut State, server: &str, now: Timestamp, why: &str, is_final: bool) {
     if let Some(m) = active(state, server).filter(|m| m.then.is_some()).cloned() {
-        let (then, fault) = (m.then.filter(|_| !is_final), Some(why.to_owned()));
+        let then = m.then.filter(|_| !is_final);
+        let fault = Some(why.to_owned());
         let status = MigrationStatus::Error;
         state.compute.migrations.put(Migration { status, then, fault, updated: now, ..m });
     }

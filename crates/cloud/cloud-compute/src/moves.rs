@@ -39,7 +39,8 @@ pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: RequestSpec) 
 
 /// Queues a live migration, or records why it has no target.
 pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Result<String, String>) {
-    let (now, by) = (Timestamp::from(ctx.now), migrations::initiator(ctx));
+    let now = Timestamp::from(ctx.now);
+    let by = migrations::initiator(ctx);
     let recorded =
         migrations::record(state, &s, MigrationKind::Live, target.clone().ok(), ctx.new_uuid(), by, now);
     let Some(m) = recorded else { return };
@@ -49,7 +50,8 @@ pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Resul
         let failed = Migration { status: MigrationStatus::Error, fault: Some(why), ..m };
         return state.compute.migrations.put(failed);
     }
-    let (source, then) = (s.host.clone().unwrap_or_default(), s.vm_state);
+    let source = s.host.clone().unwrap_or_default();
+    let then = s.vm_state;
     s.next_host.clone_from(&m.target);
     let secret = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
     let live = LiveMigration { secret, since: now, ..LiveMigration::default() };
@@ -60,7 +62,8 @@ pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Resul
 
 /// Moves a stopped server. Its disks are not touched, so nobody has to confirm it.
 pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<(), String> {
-    let (now, by) = (Timestamp::from(ctx.now), migrations::initiator(ctx));
+    let now = Timestamp::from(ctx.now);
+    let by = migrations::initiator(ctx);
     s.next_host = Some(choose(ctx, state, &elsewhere(state, &s, None))?);
     let recorded =
         migrations::record(state, &s, MigrationKind::Cold, s.next_host.clone(), ctx.new_uuid(), by, now);

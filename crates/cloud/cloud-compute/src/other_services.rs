@@ -81,7 +81,8 @@ pub fn volume_properties(state: &State, volume: &str) -> ImageProperties {
         &["image_id", "image_name", "checksum", "container_format", "disk_format", "size"];
     let mut properties = volume_image(state, volume);
     let mut take = |key| properties.remove(key).and_then(|n| n.parse().ok()).unwrap_or(0);
-    let (min_disk_gib, min_ram_mib) = (take("min_disk"), take("min_ram"));
+    let min_disk_gib = take("min_disk");
+    let min_ram_mib = take("min_ram");
     properties.retain(|key, _| is_inherited(key) && !OF_FILE.contains(&key.as_str()));
     ImageProperties { min_disk_gib, min_ram_mib, properties }
 }

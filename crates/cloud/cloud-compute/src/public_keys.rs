@@ -81,13 +81,15 @@ impl<'a> Reader<'a> {
     fn key(&mut self, algorithm: Algorithm) -> Result<(), KeyError> {
         match algorithm {
             Algorithm::Rsa => {
-                let (exponent, modulus) = (self.positive()?, self.positive()?);
+                let exponent = self.positive()?;
+                let modulus = self.positive()?;
                 ensure([exponent, modulus].iter().all(|n| n.last().is_some_and(|byte| byte % 2 == 1)))
             }
             Algorithm::Dsa => (0..4).try_for_each(|_| self.positive().map(drop)),
             Algorithm::Ecdsa(curve, verifier) => {
                 const UNCOMPRESSED: u8 = 4;
-                let (named, point) = (self.string()?, self.string()?);
+                let named = self.string()?;
+                let point = self.string()?;
                 let is_on_curve =
                     point.first() == Some(&UNCOMPRESSED) && ParsedPublicKey::new(verifier, point).is_ok();
                 ensure(named == curve.as_bytes() && is_on_curve)
@@ -154,7 +156,8 @@ pub fn x509_bytes(text: &str) -> Result<Vec<u8>, KeyError> {
 pub fn check_x509(text: &str) -> Result<(), KeyError> {
     let parsed = yasna::parse_der(&x509_bytes(text)?, |certificate| {
         certificate.read_sequence(|parts| {
-            let (_signed, _algorithm) = (parts.next().read_der()?, parts.next().read_der()?);
+            let _signed = parts.next().read_der()?;
+            let _algorithm = parts.next().read_der()?;
             parts.next().read_bitvec_bytes()
         })
     });
@@ -189,7 +192,8 @@ mod tests {
     #[test]
     fn a_refusal_names_its_cause() {
         let of_type = |name| SSH_KEYS.lines().find(|key| key.starts_with(name)).unwrap();
-        let (rsa, ecdsa) = (of_type("ssh-rsa "), of_type("ecdsa-sha2-nistp256 "));
+        let rsa = of_type("ssh-rsa ");
+        let ecdsa = of_type("ecdsa-sha2-nistp256 ");
         let mut off_curve = ssh_bytes(ecdsa).unwrap();
         *off_curve.last_mut().unwrap() ^= 1;
         for (text, error) in [

@@ -25,8 +25,8 @@ pub fn unknown_key(key: &str) -> Fault {
 /// The span of `changes-since` and, from 2.66 on, `changes-before`. `None` without either.
 pub fn changes(ctx: &Ctx<'_>) -> Result<Option<RangeInclusive<Timestamp>>, Fault> {
     let bound = |key: &str| ctx.request.query(key).map(|text| timestamp(key, &text)).transpose();
-    let (since, before) =
-        (bound("changes-since")?, if ctx.is_from(66) { bound("changes-before")? } else { None });
+    let since = bound("changes-since")?;
+    let before = if ctx.is_from(66) { bound("changes-before")? } else { None };
     if since.is_none() && before.is_none() {
         return Ok(None);
     }

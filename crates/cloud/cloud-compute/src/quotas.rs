@@ -134,14 +134,16 @@ fn project<'a>(ctx: &'a Ctx<'_>) -> Result<&'a str, Fault> {
 /// `GET /os-quota-sets/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     only_keys(ctx, 75, &["user_id"])?;
-    let (project, user) = (project(ctx)?, ctx.request.query("user_id"));
+    let project = project(ctx)?;
+    let user = ctx.request.query("user_id");
     let of = |n: &str| value(&state.compute, project, user.as_deref(), n).into();
     Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(project), of)})))
 }
 /// `GET /os-quota-sets/{project_id}/detail`.
 pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
     only_keys(ctx, 75, &["user_id"])?;
-    let (project, user) = (project(ctx)?, ctx.request.query("user_id"));
+    let project = project(ctx)?;
+    let user = ctx.request.query("user_id");
     let of = |n: &str| {
         let limit = value(&state.compute, project, user.as_deref(), n);
         json!({"limit": limit, "in_use": used(&state.compute, project, user.as_deref(), n), "reserved": 0})
@@ -168,7 +170,8 @@ fn change(ctx: &Ctx<'_>, state: &mut State, of: &str, f: Fields<'_>) -> Result<(
 /// `PUT /os-quota-sets/{project_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     only_keys(ctx, 75, &["user_id"])?;
-    let (project, user) = (ctx.param("project_id").to_owned(), ctx.request.query("user_id"));
+    let project = ctx.param("project_id").to_owned();
+    let user = ctx.request.query("user_id");
     let body = input::body(ctx.request, "quota_set")?;
     let f = Fields(&body);
     let known: Vec<&str> = names(ctx).chain(["force", "tenant_id"]).collect();
@@ -233,7 +236,8 @@ pub fn update_class(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn limits(ctx: &Ctx<'_>, state: &State) -> Reply {
     // Clients send `reserved`, which means nothing since Nova counts its usage.
     only_keys(ctx, 75, &["tenant_id", "reserved"])?;
-    let (own, is_admin) = (ctx.caller().project().unwrap_or_default(), ctx.caller().has("admin"));
+    let own = ctx.caller().project().unwrap_or_default();
+    let is_admin = ctx.caller().has("admin");
     let project = ctx.request.query("tenant_id").filter(|_| is_admin).unwrap_or_else(|| own.to_owned());
     let all = &state.compute;
     let most = |name: &str| value(all, &project, None, name);

@@ -52,7 +52,8 @@ pub fn reset_state(
     if cleanup.is_empty() {
         state.compute.save(Server { updated: now, ..s });
     } else {
-        let (steps, then) = (cleanup.into_iter().map(|step| (TaskState::Hidden, step)).collect(), s.vm_state);
+        let steps = cleanup.into_iter().map(|step| (TaskState::Hidden, step)).collect();
+        let then = s.vm_state;
         tasks::begin(state, s, now, steps, Some(then), String::new());
     }
     Ok(Accepted::EMPTY)

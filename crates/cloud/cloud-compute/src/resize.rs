@@ -35,7 +35,8 @@ fn move_to(
     let host = select_host(&state.compute, &need, turn).map_err(Fault::bad_request)?;
     let by = migrations::initiator(ctx);
     migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, Timestamp::from(ctx.now));
-    let (new, was_off) = (s.size.clone(), s.vm_state == VmState::Stopped);
+    let new = s.size.clone();
+    let was_off = s.vm_state == VmState::Stopped;
     let mut steps: Steps = vec![(TaskState::ResizePrep, Step::Host(Power::Off))];
     s.next_host = Some(host).filter(|host| s.host.as_ref() != Some(host));
     if s.next_host.is_some() {

@@ -26,7 +26,8 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<ServerResponse>, Hal
 
 /// `PUT /servers/{server_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateServer) -> Result<Success<ServerResponse>, Halt> {
-    let (mut s, new) = (find(ctx, state)?.clone(), body.server);
+    let mut s = find(ctx, state)?.clone();
+    let new = body.server;
     s.name = new.name.unwrap_or(s.name);
     s.access_v4 = new.access_v4.unwrap_or(s.access_v4);
     s.access_v6 = new.access_v6.unwrap_or(s.access_v6);
@@ -54,7 +55,8 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         if !disks.is_empty() {
             steps.push((TaskState::Deleting, Step::Disks(DiskJob::Remove(disks))));
         }
-        let (now, why) = (Timestamp::from(ctx.now), "The server was deleted.");
+        let now = Timestamp::from(ctx.now);
+        let why = "The server was deleted.";
         migrations::conclude(state, &s.id, now, true);
         migrations::task_failed(state, &s.id, now, why, true);
         // Only the end of a live migration says which host has the guest.
@@ -209,7 +211,8 @@ pub fn drop_tags(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
 
 /// `GET /servers/{server_id}/tags/{tag}`.
 pub fn tag(ctx: &Ctx<'_>, state: &State) -> Result<NoContent, Halt> {
-    let (s, tag) = (find(ctx, state)?, ctx.param("tag"));
+    let s = find(ctx, state)?;
+    let tag = ctx.param("tag");
     if !s.tags.iter().any(|t| t == tag) {
         return Err(Fault::not_found(format!("Server {} has no tag '{tag}'", s.id)).into());
     }

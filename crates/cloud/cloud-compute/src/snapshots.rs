@@ -28,7 +28,9 @@ fn snapshot_volumes(
     name: &str,
 ) -> Result<(Vec<String>, ImageProperties), Halt> {
     state.check_level(CloudLevel::V2, "an image of a server that starts from a volume")?;
-    let (mut snapshots, mut mappings, mut boot_indexes) = (Vec::new(), Vec::new(), 0..);
+    let mut snapshots = Vec::new();
+    let mut mappings = Vec::new();
+    let mut boot_indexes = 0..;
     for (n, d) in s.disks.iter().enumerate().filter(|(_, d)| !matches!(d.plug, Plug::Leaving(_))) {
         let Source::Volume { volume, dies, .. } = &d.source else { continue };
         let snapshot = cloud_volume::snapshot_for(ctx, state, volume, format!("snapshot for {name:.240}"));

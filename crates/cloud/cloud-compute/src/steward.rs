@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 /// `GET /operator/health`. A host that is disabled is in the operator's hands.
 pub fn health(ctx: &Ctx<'_>, state: &State) -> Result<Success<Health>, Halt> {
     let check = |code: &str, message: String| HealthCheck { code: code.to_owned(), message };
-    let (view, members) = (&ctx.local.members, &state.members.members);
+    let view = &ctx.local.members;
+    let members = &state.members.members;
     let absent = members
         .iter()
         .filter(|m| !m.is_leaving && !view.in_quorum.contains(&m.name) && m.name != view.own.name);

@@ -120,7 +120,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `GET /agents/{host}/ca-proof`: an agent does not send its secret before it has checked this. So anybody
 /// may ask, and an unknown host gets a proof that looks like any other.
 pub fn ca_proof(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (cas, name) = (&enabled(state)?.cas, ctx.param("host"));
+    let cas = &enabled(state)?.cas;
+    let name = ctx.param("host");
     let nobodys = || token::hash(&format!("{}{name}", cas.api.key));
     let hash = state.compute.hosts.get(name).map_or_else(nobodys, |host| host.secret.clone());
     Ok(Answer::json(200, &json!(Proof { proof: token::proof(&hash, &cas.fingerprint) })))

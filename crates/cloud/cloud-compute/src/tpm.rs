@@ -16,10 +16,11 @@ pub fn of(state: &State, s: &Server) -> Option<Credential> {
 
 /// `POST /agents/{host}/tpm`. The report of a host that has lost the server is dropped.
 pub fn post(ctx: &Ctx<'_>, state: &mut State, report: Deferred<ReportTpm>) -> Result<NoContent, Halt> {
-    let (host, report) = (host(ctx, state)?.name, report.0?);
+    let host = host(ctx, state)?.name;
+    let report = report.0?;
     state.check_level(CloudLevel::V3, "TPMs")?;
-    let (all, new) =
-        (&mut state.compute, TpmState { server: report.server, state: Credential(report.state) });
+    let all = &mut state.compute;
+    let new = TpmState { server: report.server, state: Credential(report.state) };
     let is_there =
         all.servers.get(&new.server).is_some_and(|s| s.ended.is_none() && s.host.as_ref() == Some(&host));
     if is_there && !all.is_fencing(&host) && all.tpms.get(&new.server) != Some(&new) {

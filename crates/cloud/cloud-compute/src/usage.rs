@@ -22,7 +22,8 @@ impl Period {
             Some(text) => timestamp(key, &text),
             None => Ok(ctx.now),
         };
-        let (start, end) = (bound("start")?, bound("end")?);
+        let start = bound("start")?;
+        let end = bound("end")?;
         if start > end {
             return Err(Fault::bad_request(
                 "Invalid start time. The start time cannot occur after the end time.",
@@ -32,7 +33,8 @@ impl Period {
     }
     /// The hours of it in which a server existed. `None` if there are none.
     fn hours(self, s: &Server) -> Option<f64> {
-        let (from, to) = (s.launched?.max(self.start), s.ended.unwrap_or(self.end).min(self.end));
+        let from = s.launched?.max(self.start);
+        let to = s.ended.unwrap_or(self.end).min(self.end);
         (from <= to).then(|| to.since(from).as_secs_f64() / 3600.0)
     }
 }
@@ -79,7 +81,8 @@ fn page<'s>(ctx: &Ctx<'_>, period: Period, mut servers: Vec<&'s Server>) -> Resu
 /// `GET /os-simple-tenant-usage`: all projects.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     query::only_keys(ctx, 75, &["start", "end", "detailed", "limit", "marker"])?;
-    let (period, is_detailed) = (Period::of(ctx)?, ctx.request.query("detailed").as_deref() == Some("1"));
+    let period = Period::of(ctx)?;
+    let is_detailed = ctx.request.query("detailed").as_deref() == Some("1");
     let page = page(ctx, period, state.compute.servers.iter().collect())?;
     let projects = page.items.chunk_by(|a, b| a.project == b.project);
     let usages: Value = projects.map(|servers| project_json(ctx, period, servers, is_detailed)).collect();
@@ -96,7 +99,8 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
         return Err(Fault::forbidden(message).into());
     }
     query::only_keys(ctx, 75, &["start", "end", "limit", "marker"])?;
-    let (period, all) = (Period::of(ctx)?, &state.compute.servers);
+    let period = Period::of(ctx)?;
+    let all = &state.compute.servers;
     let servers = all.by(ServersBy::Project(project)).chain(all.by(ServersBy::Deleted(project)));
     let page = page(ctx, period, servers.collect())?;
     let mut body = json!({"tenant_usage": project_json(ctx, period, &page.items, true)});

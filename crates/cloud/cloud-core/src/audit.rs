@@ -106,7 +106,9 @@ pub(crate) fn has_events(batch: &Batch) -> bool {
 
 /// The lines for the fences that a commit raises or lifts, and for the servers that it restarts.
 pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -> Vec<String> {
-    let (before, after, mut changes) = (&before.compute, &after.compute, Changes::default());
+    let before = &before.compute;
+    let after = &after.compute;
+    let mut changes = Changes::default();
     changes.add(batch);
     let fences = changes.of::<Fence>().filter_map(|host| {
         let (event, fence) = match (before.is_fenced(host), after.is_fenced(host)) {

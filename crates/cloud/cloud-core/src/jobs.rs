@@ -123,7 +123,8 @@ impl Jobs {
                 if !is_uncommitted && !is_early && !self.running.contains_key(&key) {
                     (self.last, free_slots) = (self.last + 1, free_slots - 1);
                     turns.push(JobTransition::Begin(self.last, spec.clone()));
-                    let (spec, lane) = (spec.clone(), lane.clone());
+                    let spec = spec.clone();
+                    let lane = lane.clone();
                     self.running.insert(key, Running { number: self.last, spec, lane, is_ending: false });
                 }
             }
@@ -226,7 +227,9 @@ mod tests {
 
     #[test]
     fn what_fails_is_tried_again_more_and_more_seldom() {
-        let (mut jobs, mut now, mut waits) = (Jobs::default(), 100, Vec::new());
+        let mut jobs = Jobs::default();
+        let mut now = 100;
+        let mut waits = Vec::new();
         for n in 0..9 {
             let failed = JobOutcome::Failed { why: "no".into(), again: n % 2 == 0 };
             let began = now;

@@ -14,7 +14,9 @@ const BURST: Duration = Duration::from_secs(10);
 
 /// Refuses JSON that nests too deeply, without parsing it. What is not JSON is left to the parser.
 pub fn check_depth(body: &[u8]) -> Result<(), Fault> {
-    let (mut depth, mut is_in_string, mut bytes) = (0_usize, false, body.iter());
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
+    let mut bytes = body.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
@@ -72,7 +74,8 @@ mod tests {
 
     #[test]
     fn a_bucket_refills_at_the_rate_and_is_then_forgotten() {
-        let (mut limiter, start) = (RateLimiter::default(), Utime::from_secs(1_800_000_000));
+        let mut limiter = RateLimiter::default();
+        let start = Utime::from_secs(1_800_000_000);
         let mut admitted = |at: Utime, user| (0..1000).filter(|_| limiter.admit(at, user, 5).is_ok()).count();
         assert_eq!([admitted(start, "a"), admitted(start, "a"), admitted(start, "b")], [50, 0, 50]);
         assert_eq!(admitted(start + Duration::from_secs(2), "a"), 10);

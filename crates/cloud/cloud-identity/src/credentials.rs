@@ -150,7 +150,8 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
 
 /// `POST /v3/users/{user_id}/application_credentials`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (all, caller) = (&mut state.identity, ctx.caller());
+    let all = &mut state.identity;
+    let caller = ctx.caller();
     check_unrestricted(all, caller)?;
     let Some(project) = caller.project().map(str::to_owned) else {
         return Err(Fault::forbidden("An application credential needs a token for a project.").into());

@@ -23,7 +23,8 @@ use subtle::ConstantTimeEq;
 const VERSION_4: &str = "AWS4-HMAC-SHA256\n";
 
 fn view(ctx: &Ctx<'_>, credential: &UserCredential) -> Option<Ec2Key> {
-    let ((access, secret), user_id) = (ec2_keys(credential)?, credential.user.clone());
+    let (access, secret) = ec2_keys(credential)?;
+    let user_id = credential.user.clone();
     let links = link(ctx, &format!("/v3/users/{user_id}/credentials/OS-EC2/{access}"));
     Some(Ec2Key { user_id, tenant_id: credential.project.clone()?, access, secret, trust_id: (), links })
 }
@@ -110,12 +111,14 @@ pub fn check_signature(
     state: &State,
     body: CheckS3Signature,
 ) -> Result<Success<Signer>, Halt> {
-    let (all, signed) = (&state.identity, body.credentials);
+    let all = &state.identity;
+    let signed = body.credentials;
     let given_scope = ctx.request.query("scope");
     let signer = || {
         let credential = all.user_credentials.get(&ec2_id(&signed.access))?;
         let text = STANDARD.decode(&signed.token).or_else(|_| URL_SAFE.decode(&signed.token)).ok()?;
-        let (secret, text) = (ec2_keys(credential)?.1, str::from_utf8(&text).ok()?);
+        let secret = ec2_keys(credential)?.1;
+        let text = str::from_utf8(&text).ok()?;
         let scope = given_scope.as_deref().or(scope_in(text));
         let expected = signature(&secret, text, scope)?;
         let wants_key = ctx.request.query("signing_key").is_some();

@@ -26,7 +26,8 @@ pub fn totp(ctx: &Ctx<'_>, state: &mut State, body: EnrollTotp) -> Result<NoCont
     for id in Vec::from_iter(credentials(state, &user.id).map(|credential| credential.id.clone())) {
         state.identity.user_credentials.remove(&id);
     }
-    let (id, credential_type) = (ctx.new_id(), TOTP.to_owned());
+    let id = ctx.new_id();
+    let credential_type = TOTP.to_owned();
     let credential =
         UserCredential { id, user: user.id.clone(), project: None, credential_type, blob: body.secret };
     user_credentials::add(ctx, state, credential)?;

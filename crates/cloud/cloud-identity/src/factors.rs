@@ -43,7 +43,8 @@ fn passcode(key: &[u8], step: u64) -> String {
 
 /// True for the passcode of this step, or of the one before.
 pub fn fits(ctx: &Ctx<'_>, key: &[u8], given: &str) -> bool {
-    let (step, given) = (u64::from(ctx.now.sec / STEP_SECONDS), given.replace(' ', ""));
+    let step = u64::from(ctx.now.sec / STEP_SECONDS);
+    let given = given.replace(' ', "");
     let is_given = |step| bool::from(passcode(key, step).as_bytes().ct_eq(given.as_bytes()));
     is_given(step) | is_given(step.saturating_sub(1))
 }
@@ -85,7 +86,8 @@ fn signature(key: &Key, content: &str) -> String {
 
 /// The refusal of a login that fits no rule. Its receipt stands for these methods in the next one.
 pub fn receipt(ctx: &Ctx<'_>, state: &State, user: &User, methods: &[String]) -> Answer {
-    let (all, issued) = (&state.identity, micros(ctx.now));
+    let all = &state.identity;
+    let issued = micros(ctx.now);
     let content = URL_SAFE_NO_PAD.encode(json!([user.id, methods, issued]).to_string());
     // Each member has the oldest key.
     let signature = all.keys.iter().next().map(|key| signature(key, &content)).unwrap_or_default();

@@ -99,7 +99,8 @@ fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Li
             // A role of a domain counts only by the roles that it implies.
             let is_global = |role: &String| all.roles.get(role).is_some_and(|role| role.domain.is_none());
             for role in all.with_implied([a.role.clone()].into()).into_iter().filter(is_global) {
-                let (user, target) = (Some(user.clone()), target.clone());
+                let user = Some(user.clone());
+                let target = target.clone();
                 lines.push(Line { from: a, user, target, role });
             }
         }
@@ -165,8 +166,11 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
     let param = |key: &str| ctx.request.query(key).filter(|v| !v.is_empty());
     let is_effective = ctx.request.flag("effective") == Some(true);
     let names = ctx.request.flag("include_names") == Some(true);
-    let (user, group, role) = (param("user.id"), param("group.id"), param("role.id"));
-    let (project, domain) = (param("scope.project.id"), param("scope.domain.id"));
+    let user = param("user.id");
+    let group = param("group.id");
+    let role = param("role.id");
+    let project = param("scope.project.id");
+    let domain = param("scope.domain.id");
     let system = param("scope.system").is_some();
     let inherited = ctx.request.query("scope.OS-INHERIT:inherited_to").map(|to| to == "projects");
     let with_subtree = ctx.request.flag("include_subtree") == Some(true);

@@ -107,7 +107,8 @@ pub fn users(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /v3/groups/{group_id}/users/{user_id}`.
 pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
-    let (group, user) = (find(all, ctx.param("group_id"))?, users::find(all, ctx.param("user_id"))?);
+    let group = find(all, ctx.param("group_id"))?;
+    let user = users::find(all, ctx.param("user_id"))?;
     if all.members.get(&format!("{}/{}", user.id, group.id)).is_none() {
         let message = format!("User '{}' not found in group '{}'.", user.id, group.id);
         return Err(Fault::not_found(message).into());
@@ -117,7 +118,8 @@ pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `PUT /v3/groups/{group_id}/users/{user_id}`.
 pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.identity;
-    let (group, user) = (find(all, ctx.param("group_id"))?, users::find(all, ctx.param("user_id"))?);
+    let group = find(all, ctx.param("group_id"))?;
+    let user = users::find(all, ctx.param("user_id"))?;
     let member = Membership { user: user.id.clone(), group: group.id.clone() };
     all.members.put(member);
     Ok(Answer::empty(204))

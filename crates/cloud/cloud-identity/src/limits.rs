@@ -136,7 +136,8 @@ pub fn update_registered(
     state: &mut State,
     body: UpdateRegisteredLimit,
 ) -> Result<Success<RegisteredLimitResponse>, Halt> {
-    let (all, new) = (&mut state.identity, body.registered_limit);
+    let all = &mut state.identity;
+    let new = body.registered_limit;
     let old = find_registered(all, ctx.param("limit_id"))?.clone();
     let limit = RegisteredLimit {
         id: old.id,
@@ -154,7 +155,8 @@ pub fn update_registered(
 
 /// `DELETE /v3/registered_limits/{limit_id}`.
 pub fn delete_registered(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (all, id) = (&mut state.identity, ctx.param("limit_id"));
+    let all = &mut state.identity;
+    let id = ctx.param("limit_id");
     find_registered(all, id)?;
     check_unused(all, id)?;
     all.registered_limits.remove(id);
@@ -230,7 +232,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateLimits) -> Result<Cr
 
 /// `GET /v3/limits`: those of the token's project or domain. Administrators and services get all.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Limits>, Halt> {
-    let (all, caller) = (&state.identity, ctx.caller());
+    let all = &state.identity;
+    let caller = ctx.caller();
     let sees_all = [Grant::Admin, Grant::SystemReader, Grant::Service]
         .iter()
         .any(|g| g.allows(caller, &Target::default()));
@@ -251,9 +254,10 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<LimitResponse>, Halt
 
 /// `PATCH /v3/limits/{limit_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateLimit) -> Result<Success<LimitResponse>, Halt> {
-    let (old, new) = (find(ctx, &state.identity)?.clone(), body.limit);
-    let (value, description) =
-        (new.resource_limit.unwrap_or(old.value), new.description.unwrap_or(old.description));
+    let old = find(ctx, &state.identity)?.clone();
+    let new = body.limit;
+    let value = new.resource_limit.unwrap_or(old.value);
+    let description = new.description.unwrap_or(old.description);
     state.identity.limits.put(Limit { value, description, ..old });
     show(ctx, state)
 }

@@ -120,7 +120,8 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
     // (An application credential opens one project with some roles. No token that follows from it opens
     // more.)
     let only = token.credential.is_some().then(|| token.scope.clone());
-    let (until, parent) = (Some(token.expires), token.audit.into_iter().next());
+    let until = Some(token.expires);
+    let parent = token.audit.into_iter().next();
     Ok(Proven { user: token.user, methods, until, parent, only, credential: token.credential })
 }
 
@@ -299,7 +300,8 @@ fn prove(ctx: &Ctx<'_>, state: &State, identity: Fields<'_>) -> Result<Proven, H
 /// The user, if the login fits none of its rules. An application credential and a provider are bound by none.
 fn unsatisfied<'s>(state: &'s State, proven: &Proven) -> Option<&'s User> {
     let user = state.identity.users.get(&proven.user)?;
-    let (rules, has) = (user.login_rules(), |method: &str| proven.methods.iter().any(|m| m == method));
+    let rules = user.login_rules();
+    let has = |method: &str| proven.methods.iter().any(|m| m == method);
     let is_exempt = rules.is_empty() || proven.credential.is_some() || has(crate::federated_users::OPENID);
     (!is_exempt && !rules.iter().any(|rule| rule.iter().all(|method| has(method)))).then_some(user)
 }

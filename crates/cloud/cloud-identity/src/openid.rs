@@ -62,7 +62,8 @@ pub fn show(ctx: &Ctx<'_>, _: &State) -> Result<Success<SignOnProvider>, Halt> {
 
 /// `POST /v3/auth/OS-FEDERATION/openid/requests`.
 pub fn begin(ctx: &Ctx<'_>, _: &State, body: BeginSignOn) -> Result<Success<SignOnRequest>, Halt> {
-    let (provider, metadata) = (provider(ctx)?, query_provider(ctx, Question::Discover)?);
+    let provider = provider(ctx)?;
+    let metadata = query_provider(ctx, Question::Discover)?;
     let endpoint = metadata["authorization_endpoint"].as_str().unwrap_or_default();
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs([
@@ -82,7 +83,8 @@ pub fn begin(ctx: &Ctx<'_>, _: &State, body: BeginSignOn) -> Result<Success<Sign
 
 /// `POST /v3/auth/OS-FEDERATION/openid/tokens`.
 pub fn finish(ctx: &Ctx<'_>, state: &mut State, body: FinishSignOn) -> Result<Created<IssuedToken>, Halt> {
-    let (code, verifier) = (Password::new(&body.code), Password::new(&body.code_verifier));
+    let code = Password::new(&body.code);
+    let verifier = Password::new(&body.code_verifier);
     let redirect_uri = format!("{}{CALLBACK}", ctx.request.host);
     let answer = query_provider(ctx, Question::Redeem { code, verifier, redirect_uri })?;
     if !is_id_token(provider(ctx)?, &answer["token"], &body.nonce, ctx.now.sec) {

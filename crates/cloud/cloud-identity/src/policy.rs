@@ -139,7 +139,8 @@ mod tests {
 
     /// Everybody, each asking about user `u` and project `p` in domain `d`.
     fn callers() -> Vec<(&'static str, Caller)> {
-        let (p, d) = (|id: &str| Scope::Project(id.into()), |id: &str| Scope::Domain(id.into()));
+        let p = |id: &str| Scope::Project(id.into());
+        let d = |id: &str| Scope::Domain(id.into());
         vec![
             ("project-admin", caller("x", p("q"), "admin")),
             ("system-admin", caller("x", Scope::System, "admin")),

@@ -198,7 +198,8 @@ pub fn update_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE /v3/domains/{domain_id}`: with all users, groups, projects and roles in it.
 pub fn delete_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, all) = (ctx.param("domain_id"), &mut state.identity);
+    let id = ctx.param("domain_id");
+    let all = &mut state.identity;
     let domain = find_domain(all, id)?;
     check_mutable("domain", id, &domain.options, None)?;
     if domain.enabled {
@@ -308,7 +309,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE /v3/projects/{project_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, all) = (ctx.param("project_id"), &mut state.identity);
+    let id = ctx.param("project_id");
+    let all = &mut state.identity;
     let p = find(all, id)?;
     check_mutable("project", id, &p.options, None)?;
     if p.is_domain() {
@@ -377,7 +379,8 @@ pub fn drop_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `GET /v3/projects/{project_id}/tags/{tag}`.
 pub fn tag(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (p, tag) = (find(&state.identity, ctx.param("project_id"))?, ctx.param("tag"));
+    let p = find(&state.identity, ctx.param("project_id"))?;
+    let tag = ctx.param("tag");
     if p.tags.iter().any(|t| t == tag) { Ok(Answer::empty(204)) } else { Err(no_tag(tag).into()) }
 }
 /// `PUT /v3/projects/{project_id}/tags/{tag}`.

@@ -25,7 +25,8 @@ pub fn domain_json(all: &Tables, id: &str) -> Value {
 
 /// A token as its holder, and services that he shows it to, see it.
 pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: bool) -> Value {
-    let (all, token) = (&state.identity, &caller.token);
+    let all = &state.identity;
+    let token = &caller.token;
     let user = all.users.get(&token.user);
     let mut out = json!({
         "methods": token.methods,

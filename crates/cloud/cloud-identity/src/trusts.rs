@@ -28,7 +28,8 @@ fn sees_all(ctx: &Ctx<'_>) -> bool {
 
 /// The trust that the path names, if the caller may see it.
 fn find<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Result<&'s Trust, Fault> {
-    let (id, user) = (ctx.param("trust_id"), &ctx.caller().token.user);
+    let id = ctx.param("trust_id");
+    let user = &ctx.caller().token.user;
     let trust = all.trusts.get(id).filter(|trust| is_current(ctx, trust));
     let trust = trust.ok_or_else(|| Fault::not_found(format!("Could not find trust: {id}.")))?;
     if sees_all(ctx) || [&trust.trustor, &trust.trustee].contains(&user) {
@@ -88,7 +89,9 @@ fn lent_roles(
 /// `POST /v3/OS-TRUST/trusts`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateTrust) -> Result<Created<TrustResponse>, Halt> {
     state.check_level(CloudLevel::V2, "trusts")?;
-    let (all, token, new) = (&state.identity, &ctx.caller().token, body.trust);
+    let all = &state.identity;
+    let token = &ctx.caller().token;
+    let new = body.trust;
     if new.allow_redelegation {
         return Err(Fault::absent("redelegation of trusts").into());
     }
@@ -136,7 +139,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateTrust) -> Result<Cre
 
 /// `GET /v3/OS-TRUST/trusts`. Without a filter a user gets those in which they take part.
 pub fn list(ctx: &Ctx<'_>, state: &State, Query(query): Query<TrustsQuery>) -> Result<Success<Trusts>, Halt> {
-    let (all, caller) = (&state.identity, &ctx.caller().token.user);
+    let all = &state.identity;
+    let caller = &ctx.caller().token.user;
     let candidates = match query.trustor_user_id.as_ref().or(query.trustee_user_id.as_ref()) {
         None if sees_all(ctx) => all.trusts.select_all(),
         named => {
@@ -163,7 +167,8 @@ pub fn roles(ctx: &Ctx<'_>, state: &State) -> Result<Success<TrustRoles>, Halt> 
 
 /// `GET /v3/OS-TRUST/trusts/{trust_id}/roles/{role_id}`.
 pub fn role(ctx: &Ctx<'_>, state: &State) -> Result<Success<TrustRole>, Halt> {
-    let (all, id) = (&state.identity, ctx.param("role_id"));
+    let all = &state.identity;
+    let id = ctx.param("role_id");
     let role = find(ctx, all)?.roles.get(id).and_then(|id| role_view(ctx, all, id));
     let role = role.ok_or_else(|| Fault::not_found(format!("Could not find role: {id}.")))?;
     Ok(Success::new(TrustRole { role }))
@@ -171,7 +176,8 @@ pub fn role(ctx: &Ctx<'_>, state: &State) -> Result<Success<TrustRole>, Halt> {
 
 /// `DELETE /v3/OS-TRUST/trusts/{trust_id}`. Its tokens end with it.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (trust, caller) = (find(ctx, &state.identity)?, ctx.caller());
+    let trust = find(ctx, &state.identity)?;
+    let caller = ctx.caller();
     if trust.trustor != caller.token.user && !caller.has("admin") {
         return Err(Fault::forbidden("Only the trustor or an administrator deletes a trust.").into());
     }

@@ -130,7 +130,8 @@ pub fn create(
 
 /// `GET /v3/credentials`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Credentials>, Halt> {
-    let (all, caller) = (&state.identity.user_credentials, ctx.caller());
+    let all = &state.identity.user_credentials;
+    let caller = ctx.caller();
     check_access(ctx, &caller.token.user)?;
     let user =
         if caller.has("admin") { ctx.request.query("user_id") } else { Some(caller.token.user.clone()) };
@@ -153,7 +154,8 @@ pub fn update(
     state: &mut State,
     body: UpdateCredential,
 ) -> Result<Success<CredentialResponse>, Halt> {
-    let (old, new) = (find(ctx, &state.identity, ctx.param("credential_id"))?.clone(), body.credential);
+    let old = find(ctx, &state.identity, ctx.param("credential_id"))?.clone();
+    let new = body.credential;
     // Its keys would sign as another user (CVE-2020-12691).
     if new.user_id.is_some_and(|user| user != old.user) {
         return Err(Fault::bad_request("The user of a credential cannot be changed.").into());

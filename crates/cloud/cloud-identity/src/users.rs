@@ -204,7 +204,8 @@ pub fn change_password(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let old = Password::new(f.need_text("original_password", 0..=PASSWORD_MAX)?);
     let new = f.need_text("password", 0..=PASSWORD_MAX)?;
-    let (id, all) = (ctx.param("user_id"), &state.identity);
+    let id = ctx.param("user_id");
+    let all = &state.identity;
     let user = all.users.get(id);
     if !is_right(ctx, id, user, user.and_then(|u| u.password.as_deref()), &old)? {
         return Err(Fault::unauthorized().into());

@@ -83,7 +83,8 @@ pub fn takes_bytes(request: &Request) -> bool {
 /// Refuses a file for an image that is not ready for one, or whose project is at a limit.
 pub fn admit(state: &State, image: &Image, status: Status) -> Result<(), Fault> {
     if image.status != Status::Queued {
-        let (from, to) = (image.status.word(), status.word());
+        let from = image.status.word();
+        let to = status.word();
         return Err(Fault::conflict(format!("Image status transition from {from} to {to} is not allowed")));
     }
     if image.disk_format.is_none() || image.container_format.is_none() {

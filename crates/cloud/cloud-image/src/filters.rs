@@ -25,7 +25,9 @@ type Filter = Box<dyn Fn(&Image) -> bool>;
 
 /// The values behind `in:`. One with a comma stands in double quotes.
 fn split_values(key: &str, list: &str) -> Result<Vec<String>, Fault> {
-    let (mut values, mut value, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut values = Vec::new();
+    let mut value = String::new();
+    let mut is_quoted = false;
     let malformed = || invalid(key, list, "quotes around whole values");
     let mut chars = list.chars().peekable();
     while let Some(c) = chars.next() {

@@ -161,7 +161,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             Some(MemberStatus::parse(s).ok_or_else(wrong)?)
         }
     };
-    let (hidden, matches) = (r.switch("os_hidden")?, filters::parse(r)?);
+    let hidden = r.switch("os_hidden")?;
+    let matches = filters::parse(r)?;
     // Others' community images are listed only on demand.
     let wants_community = r.query("visibility").is_some();
     let is_listed = |i: &Image| {

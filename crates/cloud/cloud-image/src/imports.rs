@@ -24,7 +24,8 @@ pub fn methods(ctx: &Ctx<'_>) -> Vec<ImportMethod> {
 
 /// `GET /v2/info/import`.
 pub fn info(ctx: &Ctx<'_>, _: &State) -> Result<Success<ImportInfo>, Halt> {
-    let (description, value_type) = ("Import methods available.".into(), "array".into());
+    let description = "Import methods available.".into();
+    let value_type = "array".into();
     Ok(Success::new(ImportInfo { methods: ImportMethods { description, value_type, value: methods(ctx) } }))
 }
 
@@ -57,7 +58,8 @@ fn begin_download(
 
 /// `POST /v2/images/{image_id}/import`.
 pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Accepted, Halt> {
-    let (mut image, now) = (find_own(ctx, state, ctx.param("image_id"))?, ctx.now.into());
+    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+    let now = ctx.now.into();
     if !body.stores.is_empty() {
         return Err(Fault::conflict("Multi backend is not supported at this site.").into());
     }

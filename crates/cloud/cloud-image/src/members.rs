@@ -22,7 +22,8 @@ fn shared(image: &Image) -> Result<(), Fault> {
     }
 }
 fn lost(ctx: &Ctx<'_>) -> Fault {
-    let (member, image) = (ctx.param("member_id"), ctx.param("image_id"));
+    let member = ctx.param("member_id");
+    let image = ctx.param("image_id");
     Fault::not_found(format!("{member} not found in the member list of the image {image}."))
 }
 fn find_member(ctx: &Ctx<'_>, state: &State, image: &Image) -> Result<Member, Fault> {

@@ -210,7 +210,8 @@ fn tagged(ctx: &Ctx<'_>, state: &State) -> Result<Image, Fault> {
 }
 /// `PUT /v2/images/{image_id}/tags/{tag}`.
 pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut image, tag) = (tagged(ctx, state)?, ctx.param("tag"));
+    let mut image = tagged(ctx, state)?;
+    let tag = ctx.param("tag");
     if tag.chars().count() > TEXT_MAX {
         return Err(Fault::bad_request("A tag has 255 characters at most.").into());
     }

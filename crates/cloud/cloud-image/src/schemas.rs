@@ -14,7 +14,8 @@ const UUID: &str = "^([0-9a-fA-F]){8}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-f
 
 /// Keys of an image: type, description, and what else there is to say.
 fn image_properties() -> Map<String, Value> {
-    let (maybe, text) = (json!(["null", "string"]), json!("string"));
+    let maybe = json!(["null", "string"]);
+    let text = json!("string");
     let number = json!(["null", "integer"]);
     let yes = json!({"readOnly": true});
     let read = |max: u32| json!({"readOnly": true, "maxLength": max});

@@ -39,7 +39,8 @@ fn desired_job(state: &State, image: &Image, now: Timestamp) -> Option<ImageJob>
         }
         Some(Writer::Snapshots { snapshots }) => crate::of_servers::desired_job(state, id, snapshots),
         Some(Writer::Download { uri }) => {
-            let (format, project) = (image.file_format().to_owned(), image.owner.clone());
+            let format = image.file_format().to_owned();
+            let project = image.owner.clone();
             Some(ImageJob::Download { image: id, uri: uri.clone(), format, project })
         }
         None => None,

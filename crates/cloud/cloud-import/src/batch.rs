@@ -124,7 +124,8 @@ pub fn dry_run(
     Query(query): Query<DryRun>,
     batch: Batch,
 ) -> Result<Success<Outcome>, Halt> {
-    let (mut held, id) = (ctx.local.dry_run.borrow_mut(), ctx.param("id"));
+    let mut held = ctx.local.dry_run.borrow_mut();
+    let id = ctx.param("id");
     if query.first {
         *held = Some((id.to_owned(), state.clone()));
     }

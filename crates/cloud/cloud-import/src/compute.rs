@@ -80,10 +80,14 @@ pub fn flavor(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 
 pub fn key_pair(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let user = need(&import.state.identity.users, "user", r.str("user_id"))?.id.clone();
-    let (all, name) = (&mut import.state.compute, r.text("name"));
+    let all = &mut import.state.compute;
+    let name = r.text("name");
     check_new(&all.keys, &KeyPair::key_of(&user, &name))?;
-    let (kind, public, fingerprint) = (r.text("type"), r.text("public_key"), r.text("fingerprint"));
-    let (number, created) = (all.number("keypair"), r.created()?);
+    let kind = r.text("type");
+    let public = r.text("public_key");
+    let fingerprint = r.text("fingerprint");
+    let number = all.number("keypair");
+    let created = r.created()?;
     all.keys.put(KeyPair { user, name, kind, public, fingerprint, number, created });
     Ok(())
 }
@@ -102,7 +106,8 @@ fn number(all: &mut Tables, of: &str, preferred: Option<u32>) -> u32 {
 
 /// A host of this cloud is in it if it has the name of one of the source's.
 pub fn aggregate(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, name) = (&mut import.state.compute, r.text("name"));
+    let all = &mut import.state.compute;
+    let name = r.text("name");
     if all.aggregates.iter().any(|own| own.name == name) {
         return refuse("This cloud has one with its name. Rename one of them.");
     }
@@ -184,7 +189,8 @@ fn disks(state: &State, r: Record<'_>, id: &str, size: &Size) -> Result<Vec<Disk
         Some(first) if first.target == root => vec![volumes.remove(0)],
         _ => named(&[""]).into_iter().map(|own| Disk { target: root.clone(), ..own }).collect(),
     };
-    let (ephemeral, swap) = (named(&[".local", ".eph"]), named(&[".swap"]));
+    let ephemeral = named(&[".local", ".eph"]);
+    let swap = named(&[".swap"]);
     if all.is_empty() || size.ephemeral_gib > 0 && ephemeral.is_empty() && volumes.is_empty() {
         return refuse(
             "The pool of disks lacks its disks. Take a snapshot of it, and make a new server of that.",
@@ -222,7 +228,8 @@ fn nics(state: &mut State, r: Record<'_>, s: &Server) -> Result<Vec<Nic>, Fault>
 
 /// The properties that have decided a server's hardware. Nova tells them from microversion 2.98 on.
 fn image_properties(import: &mut Import<'_>, r: Record<'_>, root: &Disk) -> Properties {
-    let (state, image) = (&*import.state, r.at("image"));
+    let state = &*import.state;
+    let image = r.at("image");
     if image.at("properties").present().is_some() {
         return image.pairs("properties");
     }
@@ -324,12 +331,14 @@ fn check_status(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 /// `drives` may give the bus of each volume.
 pub fn server(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     check_status(import, r)?;
-    let (id, size) = (r.uuid("id")?, size(r.at("flavor"), "original_name", "ephemeral")?);
+    let id = r.uuid("id")?;
+    let size = size(r.at("flavor"), "original_name", "ephemeral")?;
     check_new(&import.state.compute.servers, &id)?;
     let disks = disks(import.state, r, &id, &size)?;
     let mut image = image_properties(import, r, &disks[0]);
     fit_machine_type(import, &mut image);
-    let (state, created) = (&mut *import.state, r.time("created")?.unwrap_or_default());
+    let state = &mut *import.state;
+    let created = r.time("created")?.unwrap_or_default();
     let key = r
         .nonempty("key_name")
         .and_then(|name| state.compute.keys.get(&KeyPair::key_of(r.str("user_id"), &name)));

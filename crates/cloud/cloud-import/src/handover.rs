@@ -128,7 +128,8 @@ fn turn(ctx: &Ctx<'_>, state: &mut State, ids: Vec<String>, is_waiting: bool) ->
         let Some((kind, note)) = note(state, &id).filter(|(_, note)| note.is_waiting != is_waiting) else {
             continue;
         };
-        let (mut next, note) = (state.clone(), Imported { is_waiting, ..note.clone() });
+        let mut next = state.clone();
+        let note = Imported { is_waiting, ..note.clone() };
         let done = match (kind, is_waiting) {
             (Kind::Server, false) => adopt::start(ctx, &mut next, &id, note.runs),
             (Kind::Server, true) => adopt::give_back(ctx, &mut next, &id),

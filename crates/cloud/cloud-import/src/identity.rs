@@ -66,7 +66,8 @@ fn change_id(all: &mut Tables, old: &str, new: &str) {
 
 /// Clients name the source's region, so it gets this cloud's endpoints.
 pub fn region(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, id) = (&mut import.state.identity, r.text("id"));
+    let all = &mut import.state.identity;
+    let id = r.text("id");
     if all.regions.get(&id).is_some() {
         return Ok(());
     }
@@ -293,7 +294,8 @@ pub fn membership(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 }
 
 pub fn assignment(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, scope) = (&mut import.state.identity, r.at("scope"));
+    let all = &mut import.state.identity;
+    let scope = r.at("scope");
     let actor = match r.at("group").present() {
         Some(group) => Actor::Group(need(&all.groups, "group", group.str("id"))?.id.clone()),
         None => Actor::User(user_of(all, r.at("user"), "id")?),

@@ -14,7 +14,8 @@ pub fn image(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         Some(status @ (Status::Queued | Status::Active | Status::Deactivated)) => status,
         _ => return refuse(format!("It is {:.30}. Let that end, or delete it.", r.str("status"))),
     };
-    let (size, is_sha512) = (r.or_zero("size")?, r.str("os_hash_algo") == "sha512");
+    let size = r.or_zero("size")?;
+    let is_sha512 = r.str("os_hash_algo") == "sha512";
     // The image of a server that starts from a volume only lists snapshots.
     if status != Status::Queued && size > 0 && !r.flag("rbd", false) {
         return refuse(
@@ -67,7 +68,8 @@ pub fn image(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 }
 
 pub fn member(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, created) = (&mut import.state.image, r.created()?);
+    let all = &mut import.state.image;
+    let created = r.created()?;
     all.members.put(Member {
         image: need(&all.images, "image", r.str("image_id"))?.id.clone(),
         project: r.id("member_id")?,

@@ -22,7 +22,8 @@ pub fn quota(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 }
 
 pub fn qos_specs(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (qos, id) = (&mut import.state.volume.qos, r.uuid("id")?);
+    let qos = &mut import.state.volume.qos;
+    let id = r.uuid("id")?;
     check_new(qos, &id)?;
     qos.put(Qos { id, name: r.text("name"), consumer: r.text("consumer"), specs: r.pairs("specs") });
     Ok(())
@@ -146,7 +147,8 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         .map_or_else(|| refuse(format!("Its type {:.64} has not come.", r.str("volume_type"))), Ok)?
         .id
         .clone();
-    let (created, mut metadata) = (r.created()?, r.pairs("metadata"));
+    let created = r.created()?;
+    let mut metadata = r.pairs("metadata");
     let own_metadata =
         ["readonly", "attached_mode"].iter().filter_map(|key| metadata.remove_entry(*key)).collect();
     let mut row = Volume {
@@ -175,7 +177,8 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         updated: r.time("updated_at")?,
     };
     for a in r.list("attachments") {
-        let (server, attached) = (a.nonempty("server_id"), a.time("attached_at")?);
+        let server = a.nonempty("server_id");
+        let attached = a.time("attached_at")?;
         row.status = Status::InUse;
         check_new(&all.attachments, a.str("attachment_id"))?;
         all.attachments.put(Attachment {
@@ -207,7 +210,8 @@ pub fn volume(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 
 pub fn snapshot(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     check_status(r, &["available"])?;
-    let (all, created) = (&mut import.state.volume, r.created()?);
+    let all = &mut import.state.volume;
+    let created = r.created()?;
     let volume = need(&all.volumes, "volume", r.str("volume_id"))?;
     let row = Snapshot {
         id: r.uuid("id")?,
@@ -237,7 +241,9 @@ pub fn snapshot(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 /// `exported` is its exported record.
 pub fn backup(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     check_status(r, &["available"])?;
-    let (all, created, exported) = (&mut import.state.volume, r.created()?, r.at("exported"));
+    let all = &mut import.state.volume;
+    let created = r.created()?;
+    let exported = r.at("exported");
     if exported.nonempty("encryption_key_id").is_some() {
         return refuse("Its key is in Barbican. Restore it at the source.");
     }
@@ -246,7 +252,8 @@ pub fn backup(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
             "The pool of backups has no snapshot of it. Restore it at the source, and back that up here.",
         );
     };
-    let (volume, base) = (r.uuid("volume_id")?, rbd.text("image"));
+    let volume = r.uuid("volume_id")?;
+    let base = rbd.text("image");
     let has_base = |id: &String| all.backups.get(id).is_some_and(|parent| parent.base == base);
     let row = Backup {
         id: r.uuid("id")?,

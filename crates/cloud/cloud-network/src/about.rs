@@ -252,6 +252,7 @@ pub fn zones(_: &Ctx<'_>, _: &State) -> Result<Success<api::Zones>, Halt> {
 }
 /// `GET /v2.0/service-providers`: a router is on one host.
 pub fn providers(ctx: &Ctx<'_>, _: &State) -> Listing<api::ServiceProvider> {
-    let (service_type, name) = ("L3_ROUTER_NAT".to_owned(), "single_node".to_owned());
+    let service_type = "L3_ROUTER_NAT".to_owned();
+    let name = "single_node".to_owned();
     lists::lenient(ctx, [api::ServiceProvider { service_type, name, default: true }])
 }

@@ -20,7 +20,8 @@ pub fn find_subnet(
     (network, subnet): (Option<&str>, Option<&str>),
     address: Option<IpAddr>,
 ) -> Result<Subnet, Fault> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let found = match (network, subnet) {
         (_, Some(id)) => {
             Some(subnets::find(all, &visibility, id)?).filter(|s| network.is_none_or(|n| n == s.network))
@@ -42,7 +43,8 @@ pub fn create(
     subnet: &Subnet,
     address: Option<IpAddr>,
 ) -> Result<Port, Fault> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let network = networks::find(all, &visibility, &subnet.network)?;
     if !visibility.owns(&network.project) && !visibility.shares(all, network) {
         return Err(Fault::forbidden(format!("The project may have no ports in network {}.", network.id)));

@@ -92,8 +92,8 @@ pub fn create(
     state.check_level(CloudLevel::V3, "default rules of security groups")?;
     let mut rules = current(&state.network);
     let made = create_all(body, |new| {
-        let (in_default, in_others) =
-            (new.used_in_default_sg == Some(true), new.used_in_non_default_sg != Some(false));
+        let in_default = new.used_in_default_sg == Some(true);
+        let in_others = new.used_in_non_default_sg != Some(false);
         let rule = rule_match::read(ctx, new.settings)?;
         if rule.remote.as_deref().is_some_and(|remote| remote != PARENT) {
             return Err(invalid(format!("the remote_group_id of a default rule can only be {PARENT}")));

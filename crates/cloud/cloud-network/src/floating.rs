@@ -70,7 +70,8 @@ fn json(all: &Tables, f: &Floating) -> Json {
 
 /// `GET /v2.0/floatingips`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::FloatingIp> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let rows = visibility.select(&all.floating, [FloatingBy::Project(visibility.project())]);
     lists::of_rows(ctx, &["subnet_id"], &rows, |f| visibility.floating(f).then(|| json(all, f)))
 }
@@ -241,7 +242,8 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::FloatingIpSettings>>,
 ) -> Shown<api::FloatingIp> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let mut of = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     let has_more = new.port_id.is_some() || new.fixed_ip_address.is_some() || new.qos_policy_id.is_some();

@@ -34,7 +34,8 @@ fn parent<'t>(ctx: &Ctx<'_>, all: &'t Tables) -> Result<&'t Floating, Fault> {
 }
 
 fn find<'t>(ctx: &Ctx<'_>, all: &'t Tables) -> Result<&'t PortForwarding, Fault> {
-    let (parent, id) = (parent(ctx, all)?, ctx.param("forwarding_id"));
+    let parent = parent(ctx, all)?;
+    let id = ctx.param("forwarding_id");
     let found = all.forwardings.get(id).filter(|f| f.floating == parent.id);
     found.ok_or_else(|| {
         fault(404, "PortForwardingNotFound", format!("Port Forwarding {id} could not be found."))
@@ -156,7 +157,8 @@ pub fn update(
 /// `DELETE /v2.0/floatingips/{id}/port_forwardings/{forwarding_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
-    let (id, mut parent) = (find(ctx, all)?.id.clone(), parent(ctx, all)?.clone());
+    let id = find(ctx, all)?.id.clone();
+    let mut parent = parent(ctx, all)?.clone();
     all.forwardings.remove(&id);
     parent.meta.touch(ctx.now);
     all.floating.put(parent);

@@ -159,9 +159,11 @@ fn check_level(state: &State, new: &api::GroupSettings) -> Result<(), Fault> {
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewGroup>) -> Creation<api::Group> {
     create_all(body, |api::NewGroup { settings, owner }| {
         check_level(state, &settings)?;
-        let (all, project) = (&mut state.network, input::project(ctx, &owner)?);
+        let all = &mut state.network;
+        let project = input::project(ctx, &owner)?;
         ensure_default(all, &project, ctx.now);
-        let (stateful, meta) = (settings.stateful != Some(false), Meta::new(ctx.now, ""));
+        let stateful = settings.stateful != Some(false);
+        let meta = Meta::new(ctx.now, "");
         let mut group = Group { id: uuid(&ctx.random()), project, name: String::new(), stateful, meta };
         rename(settings.naming, &mut group.name, &mut group.meta);
         if group.name == "default" {
@@ -185,7 +187,8 @@ pub fn update(
     if let Ok(Update(new)) = &body.0 {
         check_level(state, new)?;
     }
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
     let mut group = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
@@ -213,7 +216,8 @@ pub fn update(
 }
 /// `DELETE /v2.0/security-groups/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
     let group = find(all, &visibility, ctx.param("id"))?.clone();
     let id = &group.id;
@@ -262,7 +266,8 @@ fn read_rule(
 
 /// `POST /v2.0/security-group-rules`.
 pub fn create_rule(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRule>) -> Creation<api::Rule> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
     let new = body.items.into_iter().map(|new| read_rule(ctx, all, &visibility, new));
     let new: Vec<GroupRule> = new.collect::<Result<_, _>>()?;
@@ -287,7 +292,8 @@ pub fn create_rule(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRule>)
 }
 /// `DELETE /v2.0/security-group-rules/{id}`.
 pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     ensure_own(ctx, all, &visibility);
     let rule = find_rule(all, &visibility, ctx.param("id"))?.clone();
     if let Some(mut group) = all.groups.get(&rule.group).cloned() {

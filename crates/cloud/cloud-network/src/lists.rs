@@ -46,7 +46,8 @@ impl<'a> Query<'a> {
         let attributes = LazyCell::new(R::attributes);
         let is_attribute = |key: &str| attributes.iter().any(|name| name == key) || hidden.contains(&key);
         let filters = Filters::parse(ctx.request, is_attribute, is_lenient)?;
-        let (keys, directions) = (values(ctx, "sort_key"), values(ctx, "sort_dir"));
+        let keys = values(ctx, "sort_key");
+        let directions = values(ctx, "sort_dir");
         if let Some(key) = keys.iter().find(|key| !is_attribute(key)) {
             return Err(bad(format!("['{key}'] is invalid attribute for sort keys")));
         }

@@ -55,7 +55,8 @@ fn shown(all: &Tables, visibility: &Visibility, n: &Network) -> api::Network {
 
 /// `GET /v2.0/networks`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Network> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let granted = sharing::granted(all, visibility.project()).filter_map(|id| all.networks.get(id));
     let owners = granted.map(|n| n.project.as_str()).chain([visibility.project()]);
     let rows = visibility.select(&all.networks, owners.map(NetworksBy::Project).chain([NetworksBy::Public]));
@@ -63,7 +64,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Network> {
 }
 /// `GET /v2.0/networks/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Network> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     lists::show(ctx, shown(all, &visibility, find(all, &visibility, ctx.param("id"))?).json())
 }
 
@@ -149,7 +151,8 @@ pub fn create_one(
 ) -> Result<api::Network, Fault> {
     check_rights(visibility, "create_network", &new.settings)?;
     let segment = segments::requested(visibility, "create_network", &new.provider)?;
-    let (all, project) = (&state.network, input::project(ctx, &new.owner)?);
+    let all = &state.network;
+    let project = input::project(ctx, &new.owner)?;
     quotas::check(all, &project, "network", 1)?;
     let wire = segments::allocate(ctx, state, &project, &segment)?;
     let mut n = Network {

@@ -72,7 +72,8 @@ impl<'a> PlanParts<'a> {
     /// Its security groups.
     pub fn groups(&self, has: Has<'_>) -> Vec<Part<Group>> {
         let part = |group: &GroupUse| {
-            let (id, topic) = (&group.id, Topic::GroupMembers(&group.id));
+            let id = &group.id;
+            let topic = Topic::GroupMembers(&group.id);
             let of_rules = group.needs_rules.then(|| self.generation(Topic::Group(id)));
             let of_members = group.needs_members.then(|| self.generation(topic));
             let members = || {

@@ -41,7 +41,8 @@ fn json(p: &Pool, length: fn(u8) -> Length) -> Json {
 
 /// `GET /v2.0/subnetpools`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::SubnetPool> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let items = all.pools.iter().filter(|p| visibility.pool(all, p)).map(|p| json(p, Length::Text));
     lists::of_items(ctx, &[], items)
 }
@@ -150,7 +151,8 @@ pub fn create(
     state: &mut State,
     body: Create<api::NewSubnetPool>,
 ) -> Creation<api::SubnetPool> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     create_all(body, |new| {
         let shared = new.shared == Some(true);
         visibility.only_admin(
@@ -186,7 +188,8 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::SubnetPoolSettings>>,
 ) -> Shown<api::SubnetPool> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let mut p = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     visibility.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
@@ -287,7 +290,8 @@ fn scope_json(s: &Scope) -> Json {
 }
 /// `GET /v2.0/address-scopes`.
 pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Listing<api::AddressScope> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     lists::of_items(ctx, &[], all.scopes.iter().filter(|s| visibility.scope(all, s)).map(scope_json))
 }
 /// `GET /v2.0/address-scopes/{id}`.
@@ -307,7 +311,8 @@ pub fn create_scope(
             n @ (4 | 6) => n as u8,
             _ => return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6].")),
         };
-        let (project, name) = (input::project(ctx, &new.owner)?, new.settings.name.unwrap_or_default());
+        let project = input::project(ctx, &new.owner)?;
+        let name = new.settings.name.unwrap_or_default();
         let scope = Scope { id: uuid(&ctx.random()), project, name, version, shared };
         let rendered = scope_json(&scope);
         state.network.scopes.put(scope);
@@ -320,7 +325,8 @@ pub fn update_scope(
     state: &mut State,
     body: Deferred<Update<api::AddressScopeSettings>>,
 ) -> Shown<api::AddressScope> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let mut scope = find_scope(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     visibility.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;

@@ -97,7 +97,8 @@ fn vif(all: &Tables, p: &Port) -> (String, api::VifDetails) {
 
 /// `GET /v2.0/ports`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     // Asked most often: the ports of some servers, or of some networks.
     let [devices, networks] = ["device_id", "network_id"].map(|key| ctx.request.query_all(key));
     let rows = if !devices.is_empty() && devices.iter().all(|id| !id.is_empty()) {
@@ -112,12 +113,14 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
 }
 /// `GET /v2.0/ports/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Port> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     lists::show(ctx, json(all, &visibility, find(all, &visibility, ctx.param("id"))?))
 }
 /// `GET /v2.0/ports/{id}/bindings/{host}`.
 pub fn binding(ctx: &Ctx<'_>, state: &State) -> Shown<api::Binding> {
-    let (all, host) = (&state.network, ctx.param("host"));
+    let all = &state.network;
+    let host = ctx.param("host");
     let p = find(all, &Visibility::of(ctx), ctx.param("id"))?;
     if p.hosts().all(|bound| bound != host) {
         let message = format!("Binding for port {} for host {host} could not be found.", p.id);
@@ -492,7 +495,8 @@ fn create_one(
 ) -> Result<Json, Fault> {
     let api::NewPort { mut settings, owner, network_id } = body;
     check_request(state, visibility, &settings)?;
-    let (all, project) = (&mut state.network, input::project(ctx, &owner)?);
+    let all = &mut state.network;
+    let project = input::project(ctx, &owner)?;
     let network = networks::find(all, visibility, &network_id)?.clone();
     if !visibility.owns(&network.project) && !visibility.shares(all, &network) {
         return Err(forbidden("create_port"));
@@ -500,8 +504,8 @@ fn create_one(
     quotas::check(all, &project, "port", 1)?;
     let mut p = new(ctx, all, &project, &network.id, "", "");
     p.security = network.port_security;
-    let (ip_requests, has_groups) =
-        (parse_ip_requests(settings.fixed_ips.take())?, matches!(settings.security_groups, Some(Some(_))));
+    let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
+    let has_groups = matches!(settings.security_groups, Some(Some(_)));
     port_attributes::apply(state, &p, &settings)?;
     let all = &mut state.network;
     set(ctx, all, visibility, &mut p, settings)?;
@@ -531,7 +535,8 @@ pub fn update(
     let Update(mut settings) = body.0?;
     check_request(state, &visibility, &settings)?;
     port_attributes::apply(state, &p, &settings)?;
-    let (all, mac) = (&mut state.network, p.mac.clone());
+    let all = &mut state.network;
+    let mac = p.mac.clone();
     let ip_requests = parse_ip_requests(settings.fixed_ips.take())?;
     set(ctx, all, &visibility, &mut p, settings)?;
     check_ip_requests(all, &visibility, &p, ip_requests.iter().flatten())?;

@@ -82,7 +82,8 @@ fn json(all: &Tables, visibility: &Visibility, p: &QosPolicy) -> Json {
 
 /// `GET /v2.0/qos/policies`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Policy>>, Halt> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let owners = sharing::granted(all, visibility.project())
         .filter_map(|id| all.qos.get(id))
         .map(|p| p.project.as_str());
@@ -215,7 +216,8 @@ pub fn create_rule(
     state: &mut State,
     body: api::SetRule,
 ) -> Result<Created<One<api::Rule>>, Halt> {
-    let (policy, new) = (named(ctx, state)?.clone(), body.bandwidth_limit_rule);
+    let policy = named(ctx, state)?.clone();
+    let new = body.bandwidth_limit_rule;
     input::required("max_kbps", new.max_kbps)?;
     let rule = BandwidthRule { id: ctx.new_uuid(), ingress: false, kbps: 0, burst_kbits: 0 };
     Ok(Created::new(store_rule(ctx, &mut state.network, policy, rule, &new)?))

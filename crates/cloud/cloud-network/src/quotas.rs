@@ -79,7 +79,8 @@ pub fn defaults(_: &Ctx<'_>, _: &State) -> Shown<api::Quota> {
 }
 /// `GET /v2.0/quotas/{project_id}/details.json`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::QuotaDetails>, Halt> {
-    let (all, project) = (&state.network, ctx.param("project_id"));
+    let all = &state.network;
+    let project = ctx.param("project_id");
     let usage =
         |name| api::Usage { limit: limit(all, project, name), used: used(all, project, name), reserved: 0 };
     let quota = DEFAULTS.iter().map(|(name, _)| ((*name).to_owned(), usage(name))).collect();
@@ -87,7 +88,8 @@ pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::QuotaDetails
 }
 /// `PUT /v2.0/quotas/{project_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown<api::Quota> {
-    let (all, project) = (&mut state.network, ctx.param("project_id"));
+    let all = &mut state.network;
+    let project = ctx.param("project_id");
     let quota = all.quotas.get(project).cloned();
     let mut quota =
         quota.unwrap_or_else(|| Quota { project: project.to_owned(), limits: Default::default() });

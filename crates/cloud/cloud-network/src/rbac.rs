@@ -29,7 +29,9 @@ fn derived(all: &Tables, visibility: &Visibility) -> Vec<RbacPolicy> {
         let id =
             |n: usize| uuid(&mac(b"rbac policy", &[object.as_bytes(), &[access as u8], &n.to_le_bytes()]));
         let id = (0..=all.rbac.len()).map(id).find(|id| all.rbac.get(id).is_none()).unwrap_or_default();
-        let (project, object, target) = (project.clone(), object.clone(), ALL_PROJECTS.to_owned());
+        let project = project.clone();
+        let object = object.clone();
+        let target = ALL_PROJECTS.to_owned();
         policies.push(RbacPolicy { id, project, object_type, object, access, target });
     };
     for n in all.networks.by(NetworksBy::Public) {
@@ -152,7 +154,8 @@ fn json(p: &RbacPolicy) -> Json {
 }
 
 fn find(ctx: &Ctx<'_>, all: &Tables) -> Result<RbacPolicy, Fault> {
-    let (visibility, id) = (Visibility::of(ctx), ctx.param("id"));
+    let visibility = Visibility::of(ctx);
+    let id = ctx.param("id");
     let stored = all.rbac.get(id).filter(|p| visibility.owns(&p.project)).cloned();
     stored.or_else(|| derived(all, &visibility).into_iter().find(|p| p.id == id)).ok_or_else(|| {
         fault(404, "RbacPolicyNotFound", format!("RBAC policy of type unknown with ID {id} not found"))
@@ -161,7 +164,8 @@ fn find(ctx: &Ctx<'_>, all: &Tables) -> Result<RbacPolicy, Fault> {
 
 /// `GET /v2.0/rbac-policies`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::RbacPolicy>>, Halt> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let derived = derived(all, &visibility);
     let stored = visibility.select(&all.rbac, [RbacBy::Project(visibility.project())]);
     let mut policies: Vec<&RbacPolicy> = stored.seek(None, true).chain(&derived).collect();
@@ -180,7 +184,8 @@ pub fn create(
     state: &mut State,
     body: api::CreateRbacPolicy,
 ) -> Result<Created<One<api::RbacPolicy>>, Halt> {
-    let (new, all) = (body.rbac_policy, &state.network);
+    let new = body.rbac_policy;
+    let all = &state.network;
     let (_, object_type) =
         OBJECT_TYPES.into_iter().find(|(t, _)| *t == new.object_type).expect("all types are listed");
     let access = if new.action == api::Action::Shared { Access::Shared } else { Access::External };
@@ -195,7 +200,9 @@ pub fn create(
     }
     let project = input::project(ctx, &new.owner)?;
     quotas::check(all, &project, "rbac_policy", 1)?;
-    let (id, object, target) = (ctx.new_uuid(), new.object_id, new.target_tenant);
+    let id = ctx.new_uuid();
+    let object = new.object_id;
+    let target = new.target_tenant;
     let policy = RbacPolicy { id, project, object_type, object, access, target };
     replace(ctx, state, None, Some(&policy))?;
     Ok(Created::new(json(&policy)))

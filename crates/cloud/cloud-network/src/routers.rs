@@ -59,13 +59,15 @@ fn json(all: &Tables, visibility: &Visibility, r: &Router) -> Json {
 
 /// `GET /v2.0/routers`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Router> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let rows = visibility.select(&all.routers, [RoutersBy::Project(visibility.project())]);
     lists::of_rows(ctx, &[], &rows, |r| visibility.router(r).then(|| json(all, &visibility, r)))
 }
 /// `GET /v2.0/routers/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Router> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     lists::show(ctx, json(all, &visibility, find(all, &visibility, ctx.param("id"))?))
 }
 
@@ -202,7 +204,8 @@ pub fn create_one(
 }
 /// `POST /v2.0/routers`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRouter>) -> Creation<api::Router> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     create_all(body, |new| create_one(ctx, all, &visibility, new).map(|r| json(all, &visibility, &r)))
 }
 /// `PUT /v2.0/routers/{id}`.
@@ -211,7 +214,8 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::RouterSettings>>,
 ) -> Shown<api::Router> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let mut r = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     let before = all.clone();
@@ -365,7 +369,8 @@ pub fn detach(
     named: &api::InterfaceRequest,
 ) -> Result<api::Interface, Fault> {
     let r = find(all, visibility, id)?.clone();
-    let (subnet, port) = (named.subnet_id.as_deref(), named.port_id.as_deref());
+    let subnet = named.subnet_id.as_deref();
+    let port = named.port_id.as_deref();
     let has = |p: &&Port| {
         subnet.is_none_or(|s| p.ips.iter().any(|f| f.subnet == s)) && port.is_none_or(|id| p.id == id)
     };
@@ -438,7 +443,8 @@ fn change_routes(
     new: api::ExtraRoutes,
     change: fn(&mut Vec<StaticRoute>, Vec<StaticRoute>),
 ) -> Shown<api::Router> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let mut r = find(all, &visibility, ctx.param("id"))?.clone();
     let routes = subnets::parse_routes("routes", new.routes)?;
     let mut all_routes = r.routes.clone();

@@ -34,7 +34,9 @@ fn new(ctx: &Ctx<'_>, _: &State) -> Target {
 /// The owner of the thing that the path names. If the caller does not see it, the handler shall say that it
 /// is not there: so the rule must not refuse first.
 fn named(ctx: &Ctx<'_>, state: &State) -> Target {
-    let (all, visibility, id) = (&state.network, Visibility::of(ctx), ctx.param("id"));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
+    let id = ctx.param("id");
     let own = ctx.caller().project();
     let owner = None
         .or_else(|| all.networks.get(id).filter(|n| visibility.network(all, n)).map(|n| &n.project))

@@ -179,7 +179,8 @@ pub fn read(ctx: &Ctx<'_>, new: api::RuleSettings) -> Result<GroupRule, Fault> {
         return Err(fault(400, "SecurityGroupMultipleRemoteEntites", message));
     }
     let base = blank(uuid(&ctx.random()), new.direction == Direction::Ingress, is_v6, ctx.now);
-    let (remote, description) = (new.remote_group_id, Some(new.description.unwrap_or_default()));
+    let remote = new.remote_group_id;
+    let description = Some(new.description.unwrap_or_default());
     Ok(GroupRule { protocol, min, max, prefix, remote, description, ..base })
 }
 

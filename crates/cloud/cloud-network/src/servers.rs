@@ -108,7 +108,8 @@ pub fn plug(
     requested: &NetworkRequest,
     groups: &[String],
 ) -> Result<String, Fault> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let port = match requested {
         NetworkRequest::Port(id) => {
             let mut p = ports::find(all, &visibility, id)?.clone();

@@ -64,7 +64,8 @@ fn shown(s: &Subnet) -> api::Subnet {
 
 /// `GET /v2.0/subnets`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Subnet> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let networks = visibility.own_networks(all).chain(all.networks.by(NetworksBy::Public));
     let networks =
         networks.chain(sharing::granted(all, visibility.project()).filter_map(|id| all.networks.get(id)));
@@ -368,7 +369,8 @@ pub fn update(
     state: &mut State,
     body: Deferred<Update<api::SubnetSettings>>,
 ) -> Shown<api::Subnet> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let mut s = find(all, &visibility, ctx.param("id"))?.clone();
     let Update(new) = body.0?;
     if new.enable_dhcp == Some(true) && !s.dhcp {

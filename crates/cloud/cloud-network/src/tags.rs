@@ -17,7 +17,8 @@ fn with(
     all: &mut Tables,
     change: impl FnOnce(&mut Vec<String>) -> Result<(), Fault>,
 ) -> Result<Vec<String>, Fault> {
-    let (visibility, id) = (Visibility::of(ctx), ctx.param("id"));
+    let visibility = Visibility::of(ctx);
+    let id = ctx.param("id");
     let apply = |meta: &mut Meta| {
         let before = meta.tags.clone();
         change(&mut meta.tags)?;

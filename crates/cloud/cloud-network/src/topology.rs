@@ -45,7 +45,8 @@ fn allocate(
     let mut network = NewNetwork { owner: owner(), ..NewNetwork::default() };
     network.settings.naming.name = name("network");
     let network = networks::create_one(ctx, state, visibility, network)?.id;
-    let (all, mut router) = (&mut state.network, NewRouter { owner: owner(), ..NewRouter::default() });
+    let all = &mut state.network;
+    let mut router = NewRouter { owner: owner(), ..NewRouter::default() };
     let gateway = GatewaySettings { network_id: external, ..GatewaySettings::default() };
     (router.settings.naming.name, router.settings.external_gateway_info) =
         (name("router"), Some(Some(Some(gateway))));
@@ -79,7 +80,8 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<One<api::Topolog
 
 /// `DELETE /v2.0/auto-allocated-topology/{project_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     let Some(Topology { network, router, .. }) =
         all.topologies.get(&input::owner(ctx, named_project(ctx))?).cloned()
     else {

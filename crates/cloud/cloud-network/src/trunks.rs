@@ -48,7 +48,8 @@ fn shown(all: &Tables, trunk: &Trunk) -> api::Trunk {
 
 /// `GET /v2.0/trunks`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Trunk> {
-    let (all, visibility) = (&state.network, Visibility::of(ctx));
+    let all = &state.network;
+    let visibility = Visibility::of(ctx);
     let rows = visibility.select(&all.trunks, [TrunksBy::Project(visibility.project())]);
     lists::of_rows(ctx, &[], &rows, |trunk| visibility.owns(&trunk.project).then(|| shown(all, trunk).json()))
 }
@@ -88,7 +89,8 @@ fn chosen_tag(new: &api::SubportSetting) -> Result<Option<u16>, Fault> {
 
 /// The tags of a request's subports, checked before any port is looked up.
 fn chosen_tags(new: &[api::SubportSetting]) -> Result<Vec<Option<u16>>, Fault> {
-    let (tags, mut seen) = (new.iter().map(chosen_tag).collect::<Result<Vec<_>, _>>()?, BTreeSet::new());
+    let tags = new.iter().map(chosen_tag).collect::<Result<Vec<_>, _>>()?;
+    let mut seen = BTreeSet::new();
     match tags.iter().flatten().find(|tag| !seen.insert(**tag)) {
         Some(tag) => Err(invalid(format!("segmentation_id {tag} is given twice"))),
         None => Ok(tags),
@@ -96,7 +98,8 @@ fn chosen_tags(new: &[api::SubportSetting]) -> Result<Vec<Option<u16>>, Fault> {
 }
 
 fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSetting]) -> Result<(), Fault> {
-    let (visibility, tags) = (Visibility::of(ctx), chosen_tags(new)?);
+    let visibility = Visibility::of(ctx);
+    let tags = chosen_tags(new)?;
     let parent = all.ports.get(&trunk.parent).expect("a trunk goes with its parent").clone();
     let parent_mtu = all.networks.get(&parent.network).map_or(0, |n| n.mtu);
     let mut taken: BTreeSet<u16> =
@@ -145,7 +148,8 @@ fn store(all: &mut Tables, trunk: Trunk) -> api::Trunk {
 /// `POST /v2.0/trunks`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewTrunk>) -> Creation<api::Trunk> {
     state.check_level(CloudLevel::V3, "trunks")?;
-    let (all, visibility) = (&mut state.network, Visibility::of(ctx));
+    let all = &mut state.network;
+    let visibility = Visibility::of(ctx);
     create_all(body, |new| {
         chosen_tags(&new.sub_ports)?;
         let mut parent = free_port(all, &visibility, &new.port_id)?;
@@ -204,7 +208,8 @@ pub fn remove_subports(
     state: &mut State,
     body: api::SubportSettings,
 ) -> Result<Success<api::Trunk>, Halt> {
-    let (mut trunk, all) = (enabled(ctx, &state.network)?, &mut state.network);
+    let mut trunk = enabled(ctx, &state.network)?;
+    let all = &mut state.network;
     for api::SubportSetting { port_id, .. } in body.sub_ports {
         let found = all
             .ports

@@ -35,7 +35,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let request = ctx.request;
     filters::only_keys(ctx, KEYS, |key| split_suffix(key).0)?;
     let mut found: Vec<_> = hosts(state).filter(|h| h.is_up()).collect();
-    let (mut resources, mut groups) = (BTreeMap::<String, u64>::new(), BTreeSet::new());
+    let mut resources = BTreeMap::<String, u64>::new();
+    let mut groups = BTreeSet::new();
     for (key, text) in request.queries() {
         match split_suffix(&key) {
             ("resources", group) if groups.insert(group.to_owned()) => {
@@ -63,7 +64,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         Some(Ok(n @ 1..)) => n,
         Some(_) => return Err(Fault::bad_request("Invalid query string parameters: limit").into()),
     };
-    let (mut requests, mut summaries) = (Vec::new(), Map::new());
+    let mut requests = Vec::new();
+    let mut summaries = Map::new();
     for h in found {
         let used = compute::used(&state.compute, &h.name);
         if requests.len() >= limit || !has_capacity(h, &used, &resources) {

@@ -70,7 +70,8 @@ pub fn inventories(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 /// `GET /resource_providers/{uuid}/inventories/{class}`.
 pub fn inventory(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (h, class) = (find(ctx, state)?, ctx.param("class"));
+    let h = find(ctx, state)?;
+    let class = ctx.param("class");
     let message = || Fault::not_found(format!("No inventory of class {class} for {}", h.uuid));
     let mut one = inventory_json(h, class).ok_or_else(message)?;
     one["resource_provider_generation"] = h.generation.into();

@@ -53,7 +53,8 @@ fn all_traits(state: &State) -> BTreeSet<&str> {
 /// `GET /traits`.
 fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
     filters::only_keys(ctx, &[(0, "name"), (0, "associated")], |key| key)?;
-    let (name, associated) = (ctx.request.query("name"), ctx.request.boolean("associated")?);
+    let name = ctx.request.query("name");
+    let associated = ctx.request.boolean("associated")?;
     let malformed = |text: &str| invalid("name", text, "in:NAME,NAME or startswith:PREFIX");
     let wanted = name.as_deref().map(|text| {
         text.split_once(':')

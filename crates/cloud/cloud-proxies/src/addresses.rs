@@ -129,8 +129,8 @@ pub fn add_floating(
     args: AddFloatingIp,
 ) -> Result<Accepted, Halt> {
     let ip = find_by_address(ctx, state, &args.address)?;
-    let (ports, requested) =
-        (ports(ctx, state, &server)?, args.fixed_address.as_deref().map(parse).transpose()?);
+    let ports = ports(ctx, state, &server)?;
+    let requested = args.fixed_address.as_deref().map(parse).transpose()?;
     let mut fixed = ports.iter().flat_map(|port| port.fixed_ips.iter().map(|ip| (&port.id, ip.ip_address)));
     let found = fixed.find(|(_, address)| address.is_ipv4() && requested.is_none_or(|w| w == *address));
     let (port, address) =

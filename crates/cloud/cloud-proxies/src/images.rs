@@ -102,7 +102,8 @@ fn select(ctx: &Ctx<'_>, state: &State, query: ImagesQuery) -> Result<(Vec<Image
         .query("marker", query.marker)
         .query("limit", Some(page_size(query.limit)))
         .read(ctx, state)?;
-    let (images, next): (Vec<Image>, Option<String>) = (page.field("images")?, page.field("next")?);
+    let images: Vec<Image> = page.field("images")?;
+    let next: Option<String> = page.field("next")?;
     let link = |last: &Image| vec![Link { rel: Relation::Next, href: ctx.next_url(&last.id) }];
     let links = next.and(images.last()).map(link);
     Ok((images, links))

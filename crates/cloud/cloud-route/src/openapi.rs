@@ -23,7 +23,8 @@ pub fn document(service: &Service, root: &str, version: Option<Microversion>) ->
         let schema = json!({"type": "string", "enum": [format!("{} {version}", all.service)]});
         json!({"name": "OpenStack-API-Version", "in": "header", "required": true, "schema": schema})
     });
-    let (mut paths, mut spellings) = (Object::new(), BTreeMap::new());
+    let mut paths = Object::new();
+    let mut spellings = BTreeMap::new();
     for route in service.routes {
         let signatures = (route.entry.signatures)(minor);
         if signatures.is_empty() && is_in_other_versions(service, route) {
@@ -159,7 +160,8 @@ fn object(properties: Json) -> Json {
 
 /// What [`Form::answer`] writes.
 fn error(form: Form) -> Json {
-    let (text, code) = (json!({"type": "string"}), json!({"type": "integer"}));
+    let text = json!({"type": "string"});
+    let code = json!({"type": "integer"});
     let identity = object(json!({"error": object(json!({"code": code, "message": text, "title": text}))}));
     let webob = object(json!({"message": text, "code": text, "title": text}));
     // All services but image word a 401 as identity does.

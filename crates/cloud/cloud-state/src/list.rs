@@ -60,7 +60,8 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
     let all = |name: &str| -> Vec<String> {
         request.query_all(name).iter().map(|v| v.trim().to_owned()).filter(|v| !v.is_empty()).collect()
     };
-    let (keys, directions) = (all("sort_key"), all("sort_dir"));
+    let keys = all("sort_key");
+    let directions = all("sort_dir");
     if directions.len() > keys.len().max(1) {
         return Err(Fault::bad_request("There are more sort directions than sort keys."));
     }
@@ -203,7 +204,9 @@ pub fn page<'a, T: Listed>(
     marker: Option<&'a T>,
     max: usize,
 ) -> Result<Option<Cut<&'a T>>, Fault> {
-    let (order, paging, offset) = (order::<T>(request)?, Paging::of(request, max)?, offset(request)?);
+    let order = order::<T>(request)?;
+    let paging = Paging::of(request, max)?;
+    let offset = offset(request)?;
     if paging.marker.is_some() && marker.is_none() {
         return Ok(None);
     }

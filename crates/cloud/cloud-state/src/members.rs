@@ -182,8 +182,8 @@ impl Tables {
             self.members.get(name).ok_or_else(|| Fault::not_found(format!("There is no member {name}.")))?;
         self.members.put(Member { is_leaving: true, ..member.clone() });
         let stays = |name: &&String| self.members.get(name).is_some_and(|m| !m.is_leaving);
-        let (all, up) =
-            (view.in_log.iter().filter(stays).count(), view.in_quorum.iter().filter(stays).count());
+        let all = view.in_log.iter().filter(stays).count();
+        let up = view.in_quorum.iter().filter(stays).count();
         if view.in_quorum.iter().any(|n| n == name) && up <= all / 2 {
             return Err(Fault::conflict(format!(
                 "Without {name}, {up} of {all} members are up. That is no majority."

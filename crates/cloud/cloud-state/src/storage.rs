@@ -328,7 +328,8 @@ impl Storage {
             .as_ref()
             .map(|fsid| RbdCluster { fsid: fsid.clone(), monitors: self.clusters[fsid].monitors.clone() });
         let key = self.key_of(account).expect("settings without a key that hosts need are refused").clone();
-        let (user, secret_uuid) = (account.user.clone(), secret_uuid.cloned());
+        let user = account.user.clone();
+        let secret_uuid = secret_uuid.cloned();
         Some(DiskSource::Rbd(RbdSource { cluster, user, key, secret_uuid }))
     }
 }

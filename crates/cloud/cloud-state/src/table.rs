@@ -411,7 +411,8 @@ mod tests {
 
     #[test]
     fn indexes_sums_and_seeks_agree_with_a_scan_after_any_changes() {
-        let (mut rng, mut table) = (rng::Rng::new(7), Table::<Parcel>::default());
+        let mut rng = rng::Rng::new(7);
+        let mut table = Table::<Parcel>::default();
         for _ in 0..1000 {
             let [id, a, b, weight, action] = [30, 4, 4, 6, 4].map(|bound| rng.next_u64() % bound);
             let id = id.to_string();
@@ -430,8 +431,9 @@ mod tests {
             let amounts = [on_a.iter().map(|p| p.weight).sum(), on_a.len() as u64, 0];
             assert_eq!(table.totals(Shelf(a)), Totals { count: on_a.len(), amounts });
             assert!(table.by(Shelf(a)).eq(on_a));
-            let (selection, both, at) =
-                (table.select([Shelf(a), Shelf(b)]), scan(&[a, b]), (weight, id.as_str()));
+            let selection = table.select([Shelf(a), Shelf(b)]);
+            let both = scan(&[a, b]);
+            let at = (weight, id.as_str());
             assert!(
                 selection.seek(Some(at), true).eq(both.iter().copied().filter(|p| (p.weight, &*p.id) > at))
             );

@@ -150,7 +150,8 @@ fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     }
     check_size(state, &v.project, size)?;
     check(state, &v.project, &v.volume_type_id, &[("gigabytes", size - v.size)])?;
-    let (status, since) = (Status::Extending, ctx.now.into());
+    let status = Status::Extending;
+    let since = ctx.now.into();
     done(ctx, state, Volume { status, task: Some(Task::Extend(size)), since, why: None, ..v })
 }
 
@@ -343,7 +344,8 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         min_ram: v.image_metadata.get("min_ram").and_then(|mib| mib.parse().ok()).unwrap_or(0),
         properties,
     };
-    let (name, protected) = (copied.name.clone(), copied.protected);
+    let name = copied.name.clone();
+    let protected = copied.protected;
     let image = image::begin_copy(ctx, state, copied)?;
     let now = ctx.now.into();
     let v = Volume { status: Status::Uploading, updated: Some(now), ..v };
@@ -383,6 +385,7 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     if s.size != v.size {
         return Err(invalid("The volume was extended since that snapshot").into());
     }
-    let (status, since) = (Status::Reverting, ctx.now.into());
+    let status = Status::Reverting;
+    let since = ctx.now.into();
     done(ctx, state, Volume { status, task: Some(Task::Revert(s.id)), since, why: None, ..v })
 }

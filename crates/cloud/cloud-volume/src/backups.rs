@@ -84,7 +84,8 @@ fn meta(v: &Volume) -> String {
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "backup")?;
     let f = Fields(&body);
-    let (force, incremental) = (flag(f, "force")?.unwrap_or(false), flag(f, "incremental")?.unwrap_or(false));
+    let force = flag(f, "force")?.unwrap_or(false);
+    let incremental = flag(f, "incremental")?.unwrap_or(false);
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
     crate::move_status::check_idle(state, &v.id)?;
     let pool = &state.storage().backups.name;
@@ -117,7 +118,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     check(state, &v.project, &v.volume_type_id, &[("backups", 1), ("backup_gigabytes", v.size)])?;
     let id = ctx.new_uuid();
-    let (mut parent, mut base) = (None, format!("volume-{}.backup.{id}", v.id));
+    let mut parent = None;
+    let mut base = format!("volume-{}.backup.{id}", v.id);
     if incremental {
         let none = || Fault::bad_request("Invalid backup: No backups available to do an incremental backup.");
         let before = newest(&state.volume, &v.id).ok_or_else(none)?;
@@ -299,7 +301,8 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             v
         }
     };
-    let (now, task) = (ctx.now.into(), Some(Task::Restore(b.id.clone())));
+    let now = ctx.now.into();
+    let task = Some(Task::Restore(b.id.clone()));
     let answer = json!({"backup_id": b.id, "volume_id": v.id, "volume_name": v.name});
     let v = Volume { status: Status::Restoring, task, since: now, why: None, updated: Some(now), ..v };
     state.volume.save(v);

@@ -206,7 +206,8 @@ pub fn wait(all: &Tables, volume: &str) -> Result<(), Halt> {
 pub fn connection(all: &Tables, volume: &str, key: &str, with_secret: bool) -> Option<Value> {
     let grant = grant(all, volume, key)?;
     let portals: Vec<String> = gateways(all, volume)?.portals.iter().map(ToString::to_string).collect();
-    let (target, count) = (target_name(volume), portals.len());
+    let target = target_name(volume);
+    let count = portals.len();
     let mut info = json!({
         "driver_volume_type": "iscsi", "target_discovered": false, "target_portal": portals.first()?,
         "target_iqn": target, "target_lun": 0, "auth_method": "CHAP",
@@ -239,10 +240,12 @@ pub fn source(all: &Tables, volume: &str, attachment: &str, host: &str) -> Optio
 }
 
 fn desired_job(all: &Tables, export: &Export) -> Option<VolumeJob> {
-    let (volume, logins) = (export.volume.clone(), export.logins());
+    let volume = export.volume.clone();
+    let logins = export.logins();
     let v = all.volumes.get(&volume)?;
     let has_image = !matches!(v.task, Some(Task::Create(_)));
-    let (image, pool) = (all.location(&volume)?, all.backend(&v.placement)?.exports_pool()?);
+    let image = all.location(&volume)?;
+    let pool = all.backend(&v.placement)?.exports_pool()?;
     (!export.is_applied && (has_image || logins.is_empty())).then_some(VolumeJob::Export {
         volume,
         image,

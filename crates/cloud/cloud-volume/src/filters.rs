@@ -114,7 +114,8 @@ fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) 
             host.strip_prefix(&text).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '#']))
         }),
         Migration(volume) => {
-            let (all, wanted) = (all.clone(), alternatives(text));
+            let all = all.clone();
+            let wanted = alternatives(text);
             let status = move |t: &T| crate::move_status::migration_status(&all, volume(t));
             Box::new(move |t| status(t).is_some_and(|have| wanted.iter().any(|w| w == have)))
         }

@@ -60,8 +60,8 @@ impl Reader<'_> {
 }
 
 fn items<T>(text: &str, [open, close]: [char; 2], item: fn(&mut Reader<'_>) -> Option<T>) -> Option<Vec<T>> {
-    let (mut reader, mut all) =
-        (Reader(text.trim().strip_prefix(open)?.strip_suffix(close)?.chars().peekable()), Vec::new());
+    let mut reader = Reader(text.trim().strip_prefix(open)?.strip_suffix(close)?.chars().peekable());
+    let mut all = Vec::new();
     loop {
         reader.skip_spaces();
         if reader.0.peek().is_none() {

@@ -62,7 +62,8 @@ fn owners<'s>(state: &'s State, pool: &CephPool) -> BTreeMap<String, &'s str> {
 
 /// Why an image that is no volume's must be left alone.
 fn obstacle(state: &State, image: &FoundImage) -> Option<String> {
-    let (all, name) = (&state.volume, image.name.strip_suffix(".new").unwrap_or(&image.name));
+    let all = &state.volume;
+    let name = image.name.strip_suffix(".new").unwrap_or(&image.name);
     let id = name.strip_prefix("volume-").unwrap_or(name);
     // A backend's pool may also be that of images, backups or servers' disks.
     let is_the_clouds = all.moves.iter().any(|m| m.image == name)
@@ -145,8 +146,8 @@ fn page(ctx: &Ctx<'_>, name: &str, mut all: Vec<Candidate<'_>>) -> Reply {
         let wrong = |_| Fault::bad_request(format!("{key} param must be a positive integer"));
         query(key).map(|text| text.parse::<usize>().map_err(wrong)).transpose()
     };
-    let (offset, limit) =
-        (number("offset")?.unwrap_or(0), number("limit")?.unwrap_or(PAGE_MAX).min(PAGE_MAX));
+    let offset = number("offset")?.unwrap_or(0);
+    let limit = number("limit")?.unwrap_or(PAGE_MAX).min(PAGE_MAX);
     let is_detailed = ctx.request.path.ends_with("/detail");
     let items: Value = all.iter().skip(start).skip(offset).take(limit).map(|c| c.json(is_detailed)).collect();
     Ok(Answer::json(200, &json!({name: items})))
@@ -169,7 +170,8 @@ fn listed_pool<'s>(ctx: &Ctx<'_>, state: &'s State, rule: &str) -> Result<&'s Ce
 /// `GET /v3/{project_id}/manageable_volumes`, with or without `/detail`.
 pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
     let pool = listed_pool(ctx, state, "volume_extension:list_manageable")?;
-    let (images, owners) = (inventory(ctx, pool, None)?, owners(state, pool));
+    let images = inventory(ctx, pool, None)?;
+    let owners = owners(state, pool);
     let candidates = images.iter().map(|image| Candidate {
         name: image.name.clone(),
         image: None,
@@ -183,7 +185,8 @@ pub fn list_volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /v3/{project_id}/manageable_snapshots`, with or without `/detail`.
 pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
     let pool = listed_pool(ctx, state, "snapshot_extension:list_manageable")?;
-    let (images, owners) = (inventory(ctx, pool, None)?, owners(state, pool));
+    let images = inventory(ctx, pool, None)?;
+    let owners = owners(state, pool);
     let snapshots =
         images.iter().flat_map(|image| image.snapshots.iter().map(move |snapshot| (image, snapshot)));
     let candidates = snapshots.map(|(image, (name, bytes))| Candidate {

@@ -111,7 +111,8 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `DELETE /v3/{project_id}/messages/{message_id}`: the thing forgets the reason.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     show(ctx, state)?;
-    let (id, all) = (ctx.param("message_id"), &mut state.volume);
+    let id = ctx.param("message_id");
+    let all = &mut state.volume;
     if let Some(v) = all.volumes.get(id).cloned() {
         all.save(Volume { why: None, ..v });
     } else if let Some(s) = all.snapshots.get(id).cloned() {

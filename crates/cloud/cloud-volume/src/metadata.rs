@@ -63,13 +63,15 @@ pub fn set(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `GET .../metadata/{key}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (mut owner, key) = (MetadataOwner::of(ctx, state)?, ctx.param("key"));
+    let mut owner = MetadataOwner::of(ctx, state)?;
+    let key = ctx.param("key");
     let value = owner.metadata().get(key).ok_or_else(|| no_key(key))?;
     Ok(Answer::json(200, &json!({"meta": {key: value}})))
 }
 /// `PUT .../metadata/{key}`.
 pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut owner, key) = (MetadataOwner::of(ctx, state)?, ctx.param("key"));
+    let mut owner = MetadataOwner::of(ctx, state)?;
+    let key = ctx.param("key");
     let meta = checked(&body(ctx, "meta")?)?;
     if meta.len() != 1 || !meta.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());
@@ -81,7 +83,8 @@ pub fn set_one(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE .../metadata/{key}`.
 pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut owner, key) = (MetadataOwner::of(ctx, state)?, ctx.param("key"));
+    let mut owner = MetadataOwner::of(ctx, state)?;
+    let key = ctx.param("key");
     if owner.metadata().remove(key).is_none() {
         return Err(no_key(key).into());
     }

@@ -66,7 +66,8 @@ fn size(all: &Tables, v: &Volume) -> Sample {
     let attached =
         attachments.find(|a| matches!(a.status, AttachmentStatus::Attached | AttachmentStatus::Detaching));
     let server = attached.and_then(|a| a.server.as_deref()).unwrap_or_default();
-    let (name, bootable) = (v.name.as_deref().unwrap_or_default(), v.bootable.to_string());
+    let name = v.name.as_deref().unwrap_or_default();
+    let bootable = v.bootable.to_string();
     sample(
         &[
             &v.id,

@@ -125,7 +125,8 @@ fn restart(state: &mut State, now: Timestamp, m: Move) {
 }
 
 fn end(state: &mut State, now: Timestamp, mut v: Volume, why: Option<String>) {
-    let (all, id) = (&mut state.volume, v.id.clone());
+    let all = &mut state.volume;
+    let id = v.id.clone();
     all.drop_row::<Move>(&id);
     all.move_results.put(MoveResult { volume: id.clone(), is_success: why.is_none() });
     if matches!(v.status, Status::Retyping | Status::Maintenance) {
@@ -220,7 +221,8 @@ pub(crate) fn abandon_swap(state: &mut State, now: Timestamp, volume: &str) {
 
 /// Replaces an attempt that no longer fits the volume's server. Returns the move as it is then.
 fn follow(state: &mut State, now: Timestamp, volume: &str) -> Option<Move> {
-    let (m, server) = (state.volume.moves.get(volume)?.clone(), server_of(state, volume));
+    let m = state.volume.moves.get(volume)?.clone();
+    let server = server_of(state, volume);
     let number = server.map(|s| s.desired.number);
     let fits = match &m.phase {
         MovePhase::Pending => server.is_some_and(is_busy),

@@ -117,7 +117,8 @@ fn find_volume_type(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
 }
 /// `GET .../associate?vol_type_id=`: a `GET` that changes something, as stock has it.
 pub fn associate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, volume_type) = (find(ctx, state)?.id.clone(), find_volume_type(ctx, state)?);
+    let id = find(ctx, state)?.id.clone();
+    let volume_type = find_volume_type(ctx, state)?;
     if volume_type.qos.as_ref().is_some_and(|q| *q != id) {
         return Err(Fault::bad_request(format!(
             "Type {} is already associated with another qos specs",
@@ -130,7 +131,8 @@ pub fn associate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `GET .../disassociate?vol_type_id=`.
 pub fn disassociate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (id, volume_type) = (find(ctx, state)?.id.clone(), find_volume_type(ctx, state)?);
+    let id = find(ctx, state)?.id.clone();
+    let volume_type = find_volume_type(ctx, state)?;
     if volume_type.qos.as_ref() == Some(&id) {
         state.volume.types.put(VolumeType { qos: None, ..volume_type });
     }

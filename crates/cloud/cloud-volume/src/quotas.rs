@@ -40,7 +40,8 @@ fn over(message: String) -> Fault {
 }
 
 fn check_one(all: &Tables, project: &str, count: &str, quota: &str, n: u64) -> Result<(), Fault> {
-    let (used, limit) = (all.used(project, count), limit(all, project, quota));
+    let used = all.used(project, count);
+    let limit = limit(all, project, quota);
     if limit < 0 || used + n <= limit.unsigned_abs() {
         return Ok(());
     }
@@ -125,7 +126,8 @@ fn own<'c>(ctx: &'c Ctx<'_>) -> Result<&'c str, Fault> {
 }
 /// `GET /v3/{project_id}/os-quota-sets/{target_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (project, all) = (own(ctx)?, &state.volume);
+    let project = own(ctx)?;
+    let all = &state.volume;
     let mut set = match ctx.request.switch("usage")? {
         true => names(all)
             .into_iter()

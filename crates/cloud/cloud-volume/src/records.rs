@@ -90,7 +90,8 @@ pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportRecord) -> Result<Cr
     if record.encryption_key_id.is_some() {
         return Err(refuse("It is encrypted, and this cloud does not have its key."));
     }
-    let (all, project) = (&state.volume, project(ctx)?);
+    let all = &state.volume;
+    let project = project(ctx)?;
     if all.backups.get(&record.id).is_some() || all.gone.get(&record.id).is_some() {
         return Err(refuse("Backup already exists in database, or has just been deleted."));
     }

@@ -12,7 +12,8 @@ use http_core::{Answer, Fault, Fields};
 use levels::CloudLevel;
 
 fn end_task(state: &mut State, v: &mut Volume, now: Timestamp) {
-    let (is_settling, task) = (v.is_settling(), v.task.take());
+    let is_settling = v.is_settling();
+    let task = v.task.take();
     let writes = matches!(
         task,
         Some(Task::Create(_) | Task::Revert(_) | Task::Restore(_) | Task::Reimage(_) | Task::Delete)
@@ -57,7 +58,8 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
         check_unused(state, &v.id)?;
         state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
     }
-    let (id, is_cancel) = (v.id.clone(), f.get("status").or(f.get("migration_status")).is_some());
+    let id = v.id.clone();
+    let is_cancel = f.get("status").or(f.get("migration_status")).is_some();
     state.volume.save(Volume { updated: Some(now), ..v });
     let moving = move_status::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
     if let Some(moving) = moving {

@@ -81,7 +81,8 @@ fn go(
     volume_type: Option<String>,
     meanwhile: Status,
 ) -> Reply {
-    let (from, now) = (source(state, &v, "migrate")?, Timestamp::from(ctx.now));
+    let from = source(state, &v, "migrate")?;
+    let now = Timestamp::from(ctx.now);
     // The gateways are the backend's, and have the image open.
     if state.volume.exports.get(&v.id).is_some() {
         return Err(refuse(&v, "has an iSCSI target. It can move when it is detached.").into());
@@ -139,7 +140,8 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) ->
         Some("on-demand") => true,
         Some(_) => return Err(invalid("migration_policy must be 'never' or 'on-demand'.").into()),
     };
-    let (from, now) = (source(state, &v, "retype")?, Timestamp::from(ctx.now));
+    let from = source(state, &v, "retype")?;
+    let now = Timestamp::from(ctx.now);
     check_retype(state, &v, &new)?;
     if scheduler::check_specs(ctx.local, &state.volume, from, &new.specs).is_ok() {
         moves::set_type(state, &mut v, &new.id);

@@ -63,7 +63,8 @@ pub fn capabilities(local: &LocalState, all: &Tables, backend: &Backend) -> Valu
         Some(capacity) => json!((gib(bytes(capacity)) * 100.0).round() / 100.0),
         None => json!("unknown"),
     };
-    let (fsid, pool) = (fsid(local, backend).unwrap_or_default(), &backend.pool);
+    let fsid = fsid(local, backend).unwrap_or_default();
+    let pool = &backend.pool;
     json!({
         "vendor_name": "Open Source", "driver_version": "1.3.0", "storage_protocol": backend.protocol,
         "total_capacity_gb": capacity_of(|c| c.total_bytes), "free_capacity_gb": capacity_of(|c| c.free_bytes),
@@ -80,7 +81,8 @@ pub fn capabilities(local: &LocalState, all: &Tables, backend: &Backend) -> Valu
 pub fn satisfies(value: &Value, spec: &str) -> bool {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let mut words = spec.split_whitespace();
-    let (operator, operand) = (words.next().unwrap_or_default(), words.clone().next().unwrap_or_default());
+    let operator = words.next().unwrap_or_default();
+    let operand = words.clone().next().unwrap_or_default();
     let by_number = text.parse::<f64>().ok().zip(operand.parse::<f64>().ok());
     let order = match operator.strip_prefix('s') {
         Some(_) => Some(text.as_str().cmp(operand)),

@@ -74,7 +74,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves the rest.
 pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     need_admin(ctx, "volume_extension:services:update")?;
-    let (all, what) = (whole(ctx)?, ctx.param("what"));
+    let all = whole(ctx)?;
+    let what = ctx.param("what");
     let f = Fields(&all);
     let host = f.need_text("host", 1..=255)?;
     if matches!(what, "freeze" | "thaw") {
@@ -170,7 +171,8 @@ fn named<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Backend, Fault> {
 /// `GET /v3/{project_id}/os-hosts/{host}`: what each project has there.
 pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:hosts")?;
-    let (all, backend) = (&state.volume, named(ctx, state)?);
+    let all = &state.volume;
+    let backend = named(ctx, state)?;
     const TOTAL: &str = "(total)";
     let mut uses: BTreeMap<&str, [u64; 4]> = [(TOTAL, [0; 4])].into();
     for v in all.volumes.by(VolumesBy::Backend(&backend.name)) {

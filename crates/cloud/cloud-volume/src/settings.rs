@@ -56,7 +56,8 @@ pub struct Update {
 /// Why a backend cannot go, or get another pool.
 fn in_use(state: &State, backend: &str) -> Option<String> {
     let count = state.volume.volumes.totals(VolumesBy::Backend(backend)).count;
-    let (moves, discards) = (state.volume.moves.iter(), state.volume.discards.iter());
+    let moves = state.volume.moves.iter();
+    let discards = state.volume.discards.iter();
     let count = count
         + moves.map(|m| &m.backend).chain(discards.map(|d| &d.backend)).filter(|b| *b == backend).count();
     (count > 0).then(|| format!("it has {count} volume{}", if count == 1 { "" } else { "s" }))
@@ -168,7 +169,8 @@ fn check_form(storage: &Storage) -> Result<(), String> {
     for pool in storage.backends.values().filter_map(Backend::exports_pool) {
         let is_shared = |other: &CephPool| other.account == pool.account || other.is_same(&pool);
         if pool.account == Account::own(HOST_USER) || for_hosts.clone().any(is_shared) {
-            let (name, user) = (&pool.name, &pool.account);
+            let name = &pool.name;
+            let user = &pool.account;
             return Err(format!(
                 "Hosts could read the CHAP secrets: pool {name} and {user} must serve only iSCSI."
             ));
@@ -192,7 +194,8 @@ fn check_form(storage: &Storage) -> Result<(), String> {
 
 /// Makes a change, and gives what the operator should know of it.
 pub fn apply(state: &mut State, change: Change) -> Result<Vec<String>, Fault> {
-    let (mut storage, mut warnings) = (state.storage().clone(), Vec::new());
+    let mut storage = state.storage().clone();
+    let mut warnings = Vec::new();
     match change {
         Change::Update(new) => warnings = update(state, &mut storage, *new),
         Change::Remove(name) => {

@@ -171,7 +171,8 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if all.contains_key("os-unmanage") {
         return unmanage(ctx, state, &s);
     }
-    let (reset, update) = (f.object("os-reset_status")?, f.object("os-update_snapshot_status")?);
+    let reset = f.object("os-reset_status")?;
+    let update = f.object("os-update_snapshot_status")?;
     let Some(to) = reset.or(update) else {
         return Err(Fault::absent("this action of snapshots").into());
     };

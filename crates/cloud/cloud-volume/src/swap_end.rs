@@ -43,7 +43,8 @@ pub(crate) fn fail(state: &mut State, now: Timestamp, swap: &Swap, why: &str) {
 /// The copy becomes the new volume's image, and that volume the server's disk.
 pub(crate) fn switch(state: &mut State, now: Timestamp, swap: &Swap, m: Move) {
     let parts = || {
-        let (all, server) = (&state.volume, moves::server_of(state, &swap.volume)?.clone());
+        let all = &state.volume;
+        let server = moves::server_of(state, &swap.volume)?.clone();
         let attachments =
             [attachment_of(state, &swap.volume)?, all.attachments.get(&swap.attachment)?.clone()];
         Some((

@@ -118,7 +118,8 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let message = format!("Invalid auth key: Attempt to transfer {} with invalid auth key.", t.id);
         return Err(Fault::bad_request(message).into());
     }
-    let (project, user) = (project(ctx)?, ctx.caller().token.user.clone());
+    let project = project(ctx)?;
+    let user = ctx.caller().token.user.clone();
     let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
     let snapshots: Vec<Snapshot> = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).cloned().collect();
     if t.no_snapshots && !snapshots.is_empty() {

@@ -215,18 +215,21 @@ pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(answer)
 }
 fn no_spec(ctx: &Ctx<'_>) -> Fault {
-    let (id, key) = (ctx.param("type_id"), ctx.param("key"));
+    let id = ctx.param("type_id");
+    let key = ctx.param("key");
     Fault::not_found(format!("Volume Type {id} has no extra specs with key {key}."))
 }
 /// `GET .../extra_specs/{key}`.
 pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (volume_type, key) = (find(ctx, state)?, ctx.param("key"));
+    let volume_type = find(ctx, state)?;
+    let key = ctx.param("key");
     let value = json(ctx, volume_type)["extra_specs"].get(key).cloned().ok_or_else(|| no_spec(ctx))?;
     Ok(Answer::json(200, &json!({key: value})))
 }
 /// `PUT .../extra_specs/{key}`.
 pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (mut volume_type, key) = (find_own(ctx, state)?, ctx.param("key"));
+    let mut volume_type = find_own(ctx, state)?;
+    let key = ctx.param("key");
     let specs = checked(&whole(ctx)?)?;
     if specs.len() != 1 || !specs.contains_key(key) {
         return Err(Fault::bad_request("Request body and URI mismatch").into());

@@ -108,7 +108,8 @@ pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 /// `GET /v3/{project_id}/volumes/summary`.
 pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (candidates, matches) = (listed(ctx, state)?, crate::filters::parse::<Volume>(ctx, &state.volume)?);
+    let candidates = listed(ctx, state)?;
+    let matches = crate::filters::parse::<Volume>(ctx, &state.volume)?;
     let all: Vec<&Volume> = candidates.iter().filter(|v| matches(v)).collect();
     let mut body = json!({"total_count": all.len(), "total_size": all.iter().map(|v| v.size).sum::<u64>()});
     if ctx.is_from(36) {
@@ -155,7 +156,8 @@ fn too_small(size: u64, what: &str, need: u64) -> Fault {
 
 /// The record of a new volume of the caller, which has no size and no type yet.
 pub fn new(ctx: &Ctx<'_>) -> Result<Volume, Fault> {
-    let (project, now) = (project(ctx)?, ctx.now.into());
+    let project = project(ctx)?;
+    let now = ctx.now.into();
     Ok(Volume {
         id: ctx.new_uuid(),
         user: ctx.caller().token.user.clone(),
@@ -210,7 +212,9 @@ pub fn of_image(
 pub fn add(ctx: &Ctx<'_>, state: &mut State, spec: VolumeSpec) -> Result<Volume, Fault> {
     let mut v =
         Volume { name: spec.name, description: spec.description, metadata: spec.metadata, ..new(ctx)? };
-    let (mut volume_type, mut near, mut source_key) = (None, None, None);
+    let mut volume_type = None;
+    let mut near = None;
+    let mut source_key = None;
     let size = |least: u64| spec.size.unwrap_or(least);
     if let Some(id) = &spec.snapshot {
         let s = find::snapshot(ctx, state, id)?;
@@ -373,7 +377,8 @@ pub fn begin_delete(
         return Ok(());
     }
     move_status::check_not_restoring(state, &v.id)?;
-    let (all, is_moving) = (&state.volume, state.volume.moves.get(&v.id).is_some());
+    let all = &state.volume;
+    let is_moving = state.volume.moves.get(&v.id).is_some();
     let is_grouped =
         v.group.is_some() || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.group_snapshot.is_some());
     let has_status = is_deletable(v.status) && !is_moving && !is_grouped;

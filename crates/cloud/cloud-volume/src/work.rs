@@ -48,8 +48,10 @@ fn content(all: &Tables, origin: &Origin) -> Option<Content> {
 }
 
 fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
-    let (volume, layout) = (all.locate(&v.id, &v.placement)?, all.backend(&v.placement)?.layout);
-    let (key, is_encrypted) = (v.encryption.clone(), v.encryption.is_some());
+    let volume = all.locate(&v.id, &v.placement)?;
+    let layout = all.backend(&v.placement)?.layout;
+    let key = v.encryption.clone();
+    let is_encrypted = v.encryption.is_some();
     Some(match v.task.as_ref()? {
         // A gateway may still write for an attachment that has ended.
         Task::Revert(_) | Task::Restore(_) | Task::Reimage(_) | Task::Delete
@@ -84,7 +86,8 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<VolumeJob> {
     })
 }
 fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<VolumeJob> {
-    let (volume, snapshot) = (all.location(&s.volume)?, s.id.clone());
+    let volume = all.location(&s.volume)?;
+    let snapshot = s.id.clone();
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
     let is_refilled = all
@@ -136,7 +139,8 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     if !changes.is_all && changes.under("volume/").next().is_none() {
         return JobUpdate::NONE;
     }
-    let (all, now) = (&state.volume, Timestamp::from(now));
+    let all = &state.volume;
+    let now = Timestamp::from(now);
     let job = |kind: &str, id: &str, spec: Option<VolumeJob>| {
         Some(Job { key: format!("{kind}/{id}"), spec: jobs::JobSpec::Volume(spec?) })
     };
@@ -161,7 +165,9 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &JobOutcome) {
     let jobs::JobSpec::Volume(spec) = &job.spec else { return };
     moves::finished(state, now.into(), job, outcome);
-    let (level, all, now) = (state.level(), &mut state.volume, Timestamp::from(now));
+    let level = state.level();
+    let all = &mut state.volume;
+    let now = Timestamp::from(now);
     let (kind, id) = job.key.split_once('/').unwrap_or_default();
     if let (VolumeJob::Share { shared, .. }, JobOutcome::Done) = (spec, outcome) {
         return sharing::finished(all, id, *shared);
@@ -228,7 +234,8 @@ pub fn forget(all: &mut Tables, volume: &str) {
 
 fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
     let Some(task) = v.task.clone() else { return };
-    let (is_delete, is_settling) = (task == Task::Delete, v.is_settling());
+    let is_delete = task == Task::Delete;
+    let is_settling = v.is_settling();
     match end {
         // (Nothing is told twice: each change goes to all members.)
         End::Waits(why) if v.why.as_ref() == Some(&why) => return,
@@ -247,7 +254,8 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
         }
         End::Done if is_delete => {
             forget(all, &v.id);
-            let (id, placement) = (v.id, v.placement);
+            let id = v.id;
+            let placement = v.placement;
             return all.gone.put(Gone { id: id.clone(), volume: id, backup: None, placement, since: now });
         }
         // It keeps the administrator's status.
@@ -268,7 +276,8 @@ fn volume_ended(all: &mut Tables, now: Timestamp, mut v: Volume, end: End) {
             (v.status, v.task, v.why, v.updated) = (Status::Available, None, None, Some(now));
         }
     }
-    let (id, is_over) = (v.id.clone(), v.task.is_none());
+    let id = v.id.clone();
+    let is_over = v.task.is_none();
     all.save(v);
     if is_over {
         settle(all, now, &id);
@@ -319,10 +328,12 @@ fn snapshot_ended(all: &mut Tables, now: Timestamp, mut s: Snapshot, end: End) {
     all.save(Snapshot { status, is_busy, ..s });
 }
 fn backup_ended(all: &mut Tables, now: Timestamp, mut b: Backup, end: End) {
-    let (before, was_new) = ((b.why.clone(), b.is_busy), b.status == CopyStatus::Creating);
+    let before = (b.why.clone(), b.is_busy);
+    let was_new = b.status == CopyStatus::Creating;
     let Some((status, is_busy)) = copy_ended(b.status, &mut b.why, end) else {
         all.drop_row::<Backup>(&b.id);
-        let (backup, placement) = (Some((b.base, b.mark)), Placement::default());
+        let backup = Some((b.base, b.mark));
+        let placement = Placement::default();
         return all.gone.put(Gone { id: b.id, volume: b.volume, backup, placement, since: now });
     };
     if (b.why.clone(), is_busy) == before {

@@ -103,7 +103,8 @@ pub fn default_peer(api: SocketAddr) -> anyhow::Result<SocketAddr> {
 
 /// The role of the member with this name, as this member sees it.
 pub fn role(requests: &Requests, name: &str) -> &'static str {
-    let (machine, info) = (requests.raft_group.machine(), requests.raft_group.info());
+    let machine = requests.raft_group.machine();
+    let info = requests.raft_group.info();
     match info.leader.as_deref() {
         _ if machine.membership().members.iter().any(|m| m.name == name && m.is_leaving) => "leaving",
         _ if !machine.view().in_log.iter().any(|member| member == name) => "joining",
@@ -212,8 +213,10 @@ impl Admin {
 
     fn status(&self) -> Status {
         let raft_group = &self.shell.requests.raft_group;
-        let (machine, info) = (raft_group.machine(), raft_group.info());
-        let (view, membership) = (machine.view(), machine.membership());
+        let machine = raft_group.machine();
+        let info = raft_group.info();
+        let view = machine.view();
+        let membership = machine.membership();
         let role = |m: &Member| role(&self.shell.requests, &m.name);
         let line = |m: &Member| (m.name.clone(), role(m).to_owned(), m.api, Some(m.peer));
         let mut members: Vec<_> = membership.members.iter().map(line).collect();
@@ -260,8 +263,8 @@ impl Admin {
 
     async fn backup(&self) -> anyhow::Result<Value> {
         self.catch_up().await?;
-        let (state, files) =
-            (self.shell.requests.raft_group.snapshot().await?, CommonFiles::read(&self.dir)?);
+        let state = self.shell.requests.raft_group.snapshot().await?;
+        let files = CommonFiles::read(&self.dir)?;
         let path = self.dir.join(format!("backup-{:x}.tmp", System::random_u64()));
         let abandoned = path.clone();
         let written = spawn_blocking(move || {

@@ -56,7 +56,8 @@ impl AuditLog {
     pub fn tail(&self, bytes: u64) -> impl Future<Output = std::io::Result<String>> + use<> {
         let path = self.path.clone();
         let read = move || {
-            let (mut file, mut tail) = (File::open(path)?, Vec::new());
+            let mut file = File::open(path)?;
+            let mut tail = Vec::new();
             let start = file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(bytes)))?;
             file.take(bytes).read_to_end(&mut tail)?;
             let tail = String::from_utf8_lossy(&tail);

@@ -107,9 +107,10 @@ fn list(dir: &Path, as_json: bool) -> anyhow::Result<()> {
         let capability = |name: &str| b.capabilities[name].to_string().trim_matches('"').to_owned();
         let reason = b.reason.iter().filter(|reason| !reason.is_empty());
         let state = reason.fold(b.state.clone(), |state, reason| format!("{state}: {reason}"));
-        let (chosen_by, cluster) =
-            (capability("volume_backend_name"), b.cluster.clone().unwrap_or_else(|| "-".into()));
-        let (allocated, free) = (capability("allocated_capacity_gb"), capability("free_capacity_gb"));
+        let chosen_by = capability("volume_backend_name");
+        let cluster = b.cluster.clone().unwrap_or_else(|| "-".into());
+        let allocated = capability("allocated_capacity_gb");
+        let free = capability("free_capacity_gb");
         [b.name.clone(), chosen_by, cluster, b.pool.clone(), b.user.clone(), allocated, free, state]
     };
     let head =

@@ -23,7 +23,8 @@ pub fn write(
     files: &CommonFiles,
     for_each: impl FnOnce(Sink<'_>) -> anyhow::Result<()>,
 ) -> anyhow::Result<u64> {
-    let (mut digest, mut keys) = (Sha256::new_with_prefix(MAGIC), 0);
+    let mut digest = Sha256::new_with_prefix(MAGIC);
+    let mut keys = 0;
     to.write_all(MAGIC)?;
     let mut size = (MAGIC.len() + DIGEST_BYTES) as u64;
     let mut field = |bytes: &[u8]| {
@@ -77,7 +78,8 @@ fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
     let digest = all.split_off(all.len().saturating_sub(DIGEST_BYTES).max(MAGIC.len()));
     ensure!(Sha256::digest(&all)[..] == digest[..], "it is cut short or damaged");
     let mut rest = Bytes::from(all).split_off(MAGIC.len());
-    let (files, mut keys) = (serde_json::from_slice(&field(&mut rest)?)?, Stored::new());
+    let files = serde_json::from_slice(&field(&mut rest)?)?;
+    let mut keys = Stored::new();
     while !rest.is_empty() {
         keys.insert(String::from_utf8(field(&mut rest)?.into())?, field(&mut rest)?);
     }
@@ -101,7 +103,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("secret"), "s").unwrap();
         let keys = Stored::from([("a/1".into(), Bytes::from_static(b"one")), ("b".into(), Bytes::new())]);
-        let (files, mut bytes) = (CommonFiles::read(dir.path()).unwrap(), Vec::new());
+        let files = CommonFiles::read(dir.path()).unwrap();
+        let mut bytes = Vec::new();
         let written = write(&mut bytes, &files, |sink| Ok(keys.iter().try_for_each(|(k, v)| sink(k, v))?));
         assert_eq!(written.unwrap(), 2);
         let format_1 = b"loligo cloud backup 1\n\x1d\0\0\0{\"secret\":\"s\",\"options\":null}\

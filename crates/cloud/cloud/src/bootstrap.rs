@@ -101,7 +101,8 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     })?;
                 }
                 ("host_failure", "timeout") => {
-                    let (seconds, least) = (number?.into(), HostFailure::TIMEOUT_MIN.as_secs());
+                    let seconds = number?.into();
+                    let least = HostFailure::TIMEOUT_MIN.as_secs();
                     ensure!(seconds >= least, "[{section}] {key} is at least {least} seconds, not {seconds}");
                     options.host_failure.timeout = Duration::from_secs(seconds);
                 }
@@ -216,7 +217,8 @@ mod tests {
         let options = Options { password_hash_rounds: 4, ..Options::default() };
         begin(dir, &key, &options, "http://127.0.0.1:1/identity/v3", false).unwrap();
         let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
-        let (rc, yaml) = (read("openrc"), read("clouds.yaml"));
+        let rc = read("openrc");
+        let yaml = read("clouds.yaml");
         begin(dir, &secret(dir).unwrap(), &options, "http://127.0.0.1:2/identity/v3", false).unwrap();
         follow(dir, "http://127.0.0.1:2/identity/v3").unwrap();
         assert_eq!(read("openrc"), rc.replace(":1/", ":2/"));

@@ -178,7 +178,8 @@ impl Ceph {
     pub async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
         let slot = self.clients.borrow_mut().entry(account.clone()).or_default().clone();
         let mut slot = slot.lock().await;
-        let (login, generation) = (self.login(account)?, self.generation.get());
+        let login = self.login(account)?;
+        let generation = self.generation.get();
         // A client that works follows its monitors by itself.
         let has_moved = |c: &Client| c.login.options != login.options && self.check_silent(account).is_err();
         let has_key = |c: &Client| login.key.is_none() || c.login.key == login.key;

@@ -289,7 +289,8 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
 /// The members go on if it is interrupted.
 fn replace_secret(dir: &Path, ends_sessions: bool) -> anyhow::Result<()> {
     call::<IgnoredAny>(dir, &Operation::ReplaceSecret { ends_sessions })?;
-    let (progress, mut shown) = (say::Progress::start(), String::new());
+    let progress = say::Progress::start();
+    let mut shown = String::new();
     while let Some(pending) = call::<Option<String>>(dir, &Operation::SecretProgress)? {
         if pending != shown {
             progress.step(&pending);
@@ -316,8 +317,8 @@ fn print_fencing(is_fencing: bool) -> std::io::Result<()> {
 fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyhow::Result<()> {
     ensure!(!folder::has_store(dir), "{} has a store already: move that folder away", dir.display());
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let (url, rounds) =
-        (bootstrap::url(([127, 0, 0, 1], 5000).into()), Options::default().password_hash_rounds);
+    let url = bootstrap::url(([127, 0, 0, 1], 5000).into());
+    let rounds = Options::default().password_hash_rounds;
     let state = members::reset_admin(secret, keys, bootstrap::new_login(dir, &url, rounds)?);
     let state = state.context("the backup has no user admin in the domain Default")?;
     state.tls_roots().map_or(Ok(()), |roots| tls::client_files::secure(&dir.join("openrc"), &roots))
@@ -326,7 +327,8 @@ fn reset_admin(dir: &Path, secret: &members::Secrets, keys: &mut Stored) -> anyh
 fn restore(dir: &Path, file: &Path, new_password: bool) -> anyhow::Result<()> {
     let read = backup::load(file);
     let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
-    let (found, newest) = (replica::level::of_state(&keys), Cloud::NEWEST_LEVEL);
+    let found = replica::level::of_state(&keys);
+    let newest = Cloud::NEWEST_LEVEL;
     ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
     let before = members::forget_members(&files.secret()?, &mut keys);
     let is_fencing = members::reincarnate(&files.secret()?, &mut keys, random()).is_some();
@@ -354,7 +356,8 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
         Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
         Held::State => {}
     }
-    let (file, secret) = (MemberFile::load(dir)?, CommonFiles::read(dir)?.secret()?);
+    let file = MemberFile::load(dir)?;
+    let secret = CommonFiles::read(dir)?.secret()?;
     let db = store::open(dir, &file.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
     let mut opened = store::read_all(&db)?;
     if !force {

@@ -133,7 +133,8 @@ impl Clusters {
 
     /// All of them, the cloud's own first. The history of a new one begins now.
     pub fn all(&self) -> Vec<Cluster> {
-        let (wanted, mut known) = (self.ceph.storage(accounts), self.known.borrow_mut());
+        let wanted = self.ceph.storage(accounts);
+        let mut known = self.known.borrow_mut();
         known.retain(|cluster, _| wanted.contains_key(cluster));
         for cluster in wanted.into_keys() {
             known.entry(cluster.clone()).or_insert_with(|| {

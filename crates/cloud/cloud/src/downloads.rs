@@ -101,9 +101,10 @@ pub async fn download(
     stop: Stop,
 ) -> Result<Content, Fail> {
     let mut body = open(options, &uri).await.map_err(Fail::never)?;
-    let (store, (to, pieces)) = (leader.ceph().storage(|s| s.images.clone()), mpsc::channel(QUEUE));
-    let (claim, order) =
-        (Claim { format: &format, is_enforced: options.require_image_format_match }, store.order);
+    let store = leader.ceph().storage(|s| s.images.clone());
+    let (to, pieces) = mpsc::channel(QUEUE);
+    let claim = Claim { format: &format, is_enforced: options.require_image_format_match };
+    let order = store.order;
     let stored = leader.run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
     match tokio::join!(pass(&mut body, claim, &stop, to), stored) {
         (Err(fault), _) if matches!(fault.status, 400 | 408) => Err(Fail::never("The download broke off.")),

@@ -177,7 +177,8 @@ async fn store(
         Ok(leftover) => leftover,
         Err(fault) => return Err(give_up(shell, ticket, body, fault).await),
     };
-    let (length, (to, pieces)) = (body.length(), mpsc::channel(QUEUE));
+    let length = body.length();
+    let (to, pieces) = mpsc::channel(QUEUE);
     let (filled, is_filled) = oneshot::channel::<Result<Content, Fail>>();
     let (stays, does_stay) = oneshot::channel::<bool>();
     let committed = async move |content| {
@@ -224,7 +225,8 @@ async fn give_up(shell: &Shell, ticket: &str, body: Body, fault: Fault) -> Fault
 }
 
 fn send(shell: Rc<Shell>, image: String, range: Range<u64>, mut transfer: Transfer) -> Source {
-    let (length, (to, pieces)) = (range.end - range.start, mpsc::channel(QUEUE));
+    let length = range.end - range.start;
+    let (to, pieces) = mpsc::channel(QUEUE);
     spawn_local(async move {
         tokio::select! {
             () = transfer.start() => {}

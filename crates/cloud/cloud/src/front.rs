@@ -71,9 +71,11 @@ async fn records(shell: &Shell, request: Request) -> Answer {
         return admission;
     }
     let sealed = async {
-        let (state, files) = (shell.requests.raft_group.snapshot().await?, CommonFiles::read(&shell.dir)?);
+        let state = shell.requests.raft_group.snapshot().await?;
+        let files = CommonFiles::read(&shell.dir)?;
         tokio::task::spawn_blocking(move || {
-            let (mut bytes, mut nonce) = (Vec::new(), [0; 16]);
+            let mut bytes = Vec::new();
+            let mut nonce = [0; 16];
             backup::write(&mut bytes, &files, |sink| state.for_each(sink))?;
             System::random(&mut nonce);
             anyhow::Ok(
@@ -111,7 +113,8 @@ async fn scrape(shell: &Shell, mut request: Request) -> Answer {
     }
     let mut answer = shell.requests.request(request).await;
     if answer.status == 200 {
-        let (snapshot, mut page) = (shell.requests.raft_group.machine().metrics(), String::new());
+        let snapshot = shell.requests.raft_group.machine().metrics();
+        let mut page = String::new();
         for (n, line) in metrics::page(&snapshot).enumerate() {
             page += &line;
             if n % LINES_AT_ONCE == 0 {

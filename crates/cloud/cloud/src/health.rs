@@ -42,7 +42,8 @@ pub struct Monitors {
 impl Monitors {
     fn of(dump: &Value) -> Monitors {
         let all = dump["mons"].as_array().into_iter().flatten();
-        let (mut entries, mut for_qemu) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut for_qemu = Vec::new();
         for addresses in all.filter_map(|mon| mon["public_addrs"]["addrvec"].as_array()) {
             let typed = addresses
                 .iter()
@@ -71,7 +72,8 @@ async fn mon_command(local: &Local, command: Value) -> Result<Value, Fail> {
 /// A pool's room in the output of `df detail`. As in Cinder, its quota bounds it.
 fn capacity(df: &Value, pool: &str) -> Option<Capacity> {
     let stats = &df["pools"].as_array()?.iter().find(|p| p["name"] == pool)?["stats"];
-    let (available, used) = (stats["max_avail"].as_u64()?, stats["stored"].as_u64()?);
+    let available = stats["max_avail"].as_u64()?;
+    let used = stats["stored"].as_u64()?;
     let quota = stats["quota_bytes"].as_u64().filter(|quota| *quota > 0);
     let free_bytes = quota.map_or(available, |quota| available.min(quota.saturating_sub(used)));
     Some(Capacity { total_bytes: free_bytes.saturating_add(used), free_bytes })
@@ -187,7 +189,8 @@ impl Drop for Watcher {
 
 /// Tells the machine of the clusters, for ever.
 pub async fn watch(ceph: Rc<Ceph>, requests: Rc<Requests>) -> Infallible {
-    let (mut settings, mut watchers) = (None, Vec::new());
+    let mut settings = None;
+    let mut watchers = Vec::new();
     loop {
         if let Some(new) = ceph.storage(|now| (settings.as_ref() != Some(now)).then(|| now.clone())) {
             let pools = new.pools().map(|pool| pool.account.clone());

@@ -112,7 +112,8 @@ impl JobRunner {
     pub fn turn(self: &Rc<JobRunner>, turn: JobTransition) {
         match turn {
             JobTransition::Begin(number, job) => {
-                let (this, stop) = (self.clone(), Stop::default());
+                let this = self.clone();
+                let stop = Stop::default();
                 let leadership = self.fencing.leadership();
                 self.running.borrow_mut().insert(number, stop.clone());
                 spawn_local(async move {
@@ -159,7 +160,8 @@ impl JobRunner {
                 return Ok(JobOutcome::Done);
             }
             O::Empty { image } => {
-                let ((end, pieces), order) = (mpsc::channel(1), store.order);
+                let (end, pieces) = mpsc::channel(1);
+                let order = store.order;
                 end.try_send(None).expect("the channel is empty");
                 let stored = leader
                     .run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
@@ -182,7 +184,8 @@ impl JobRunner {
         let new = || Rc::new(Semaphore::new(COPIES));
         let turns = self.copies.borrow_mut().entry(pool.account.cluster.clone()).or_insert_with(new).clone();
         let _turn = turns.acquire().await;
-        let ((to, pieces), order) = (mpsc::channel(QUEUE), store.order);
+        let (to, pieces) = mpsc::channel(QUEUE);
+        let order = store.order;
         let names = [disk, image.clone()];
         let load = leader.run([&pool], |[disks]| files::load_disk(disks, names, stop, to));
         let store =
@@ -304,7 +307,8 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
         O::Reimage { volume: Location { pool, image }, size, file, packing, key, layout } => {
             let Location { pool: images, image: file } = file;
             let reimage = async move |pools: [_; 2]| {
-                let (bytes, key) = (image_bytes(size, key.is_some()), key.as_ref());
+                let bytes = image_bytes(size, key.is_some());
+                let key = key.as_ref();
                 overwrite::resume(&pools[0], &image).await?;
                 volumes::create(&pools, &image, bytes, &Content::Empty, None, layout, &stop).await?;
                 volumes::reimage(&pools, [&image, &file], packing.as_deref(), key, &stop).await
@@ -348,7 +352,8 @@ async fn for_volume(leader: &Leadership, job: volume::VolumeJob, stop: Stop) -> 
             leader.run([&pool], apply).await
         }
         O::Copy { from, to, layout, shared, with_data, purpose } => {
-            let (old, new) = (from.image, to.image);
+            let old = from.image;
+            let new = to.image;
             let copy = async move |pools: [_; 2]| {
                 moves::copy(&pools, [&old, &new], layout, (shared, with_data), &purpose, &stop).await
             };

@@ -94,8 +94,11 @@ struct CloudFlags {
 
 /// Takes the cloud's own flags out of all.
 fn split(args: Vec<String>) -> anyhow::Result<(CloudFlags, Vec<String>)> {
-    let (mut dir, mut listen, mut rest) = (None, None, Vec::new());
-    let (mut ceph_conf, mut tls) = (None, false);
+    let mut dir = None;
+    let mut listen = None;
+    let mut rest = Vec::new();
+    let mut ceph_conf = None;
+    let mut tls = false;
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {
         let (name, glued) = match arg.split_once('=') {

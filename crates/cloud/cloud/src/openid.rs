@@ -48,8 +48,8 @@ async fn request(
     headers.extend(authorization.map(|value| ("authorization", value)));
     headers.extend((!form.is_empty()).then_some(("content-type", "application/x-www-form-urlencoded")));
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
-    let (method, path) =
-        (if form.is_empty() { "GET" } else { "POST" }, &parsed[Position::BeforePath..Position::AfterQuery]);
+    let method = if form.is_empty() { "GET" } else { "POST" };
+    let path = &parsed[Position::BeforePath..Position::AfterQuery];
     let answer = client.request(method, path, &headers, body.into()).await.with_context(|| url.to_owned())?;
     match answer.status {
         200 => {

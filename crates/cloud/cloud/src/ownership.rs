@@ -62,7 +62,8 @@ pub struct Ownership {
 impl Ownership {
     pub fn new(ceph: Rc<Ceph>, requests: Rc<Requests>, secret: &[u8; 32]) -> Ownership {
         let (confirmed, registered, registration, superseded) = Default::default();
-        let (object, checked_until) = (object_name(secret), watch::Sender::new(Instant::now()));
+        let object = object_name(secret);
+        let checked_until = watch::Sender::new(Instant::now());
         Ownership { ceph, requests, object, confirmed, registered, registration, checked_until, superseded }
     }
 
@@ -80,7 +81,8 @@ impl Ownership {
         let client = self.ceph.client(&images.account).await?;
         let claimed_by = format!("on {}, at {}", runtime::short_host(), System::now());
         loop {
-            let (pool, object) = (images.name.clone(), self.object.clone());
+            let pool = images.name.clone();
+            let object = self.object.clone();
             let text = client.connection.query(async move |local| Ok(read(local, &pool, object).await));
             let text = match text.await? {
                 Err(Errno::ENOENT) => return Ok(None),
@@ -98,7 +100,8 @@ impl Ownership {
             change(&mut record);
             let is_takeover = found.as_ref().is_some_and(|found| found.owner.id != own.id);
             if found.as_ref() != Some(&record) {
-                let (pool, object) = (images.name.clone(), self.object.clone());
+                let pool = images.name.clone();
+                let object = self.object.clone();
                 let new = serde_json::to_vec(&record).expect("a record is JSON");
                 let swapped = async move |local| Ok(swap(local, &pool, object, text, &new).await);
                 match client.connection.query(swapped).await?.at(&what)? {
@@ -200,7 +203,8 @@ impl Ownership {
     async fn check_for_ever(&self) -> std::convert::Infallible {
         let mut was_down = false;
         loop {
-            let (began, mut why) = (Instant::now(), "the Ceph cluster does not answer".to_owned());
+            let began = Instant::now();
+            let mut why = "the Ceph cluster does not answer".to_owned();
             // A first failure proves no outage: a successor may just have blocklisted the client.
             let attempts = async {
                 let mut pause = Duration::from_millis(50);

@@ -64,7 +64,8 @@ impl Workers {
         let (sender, queue) = mpsc::channel::<(u64, Work)>();
         let queue = Arc::new(Mutex::new(queue));
         for n in 0..count {
-            let (queue, done) = (queue.clone(), done.clone());
+            let queue = queue.clone();
+            let done = done.clone();
             let thread = move || {
                 loop {
                     // (One thread waits for the next order, the others for their turn to do so.)

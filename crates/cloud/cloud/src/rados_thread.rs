@@ -85,7 +85,8 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, Fail>> + 'static,
 {
-    let (numbers, (to, result)) = (connections.map(|c| c.number), oneshot::channel());
+    let numbers = connections.map(|c| c.number);
+    let (to, result) = oneshot::channel();
     let job = move || {
         let work = work(CLIENTS.with_borrow(|all| numbers.map(|number| all[&number].clone())));
         spawn_local(async move { drop(to.send(work.await)) });

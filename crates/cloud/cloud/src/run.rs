@@ -60,9 +60,11 @@ pub async fn serve(own: CloudFlags, member: MemberFile, mut daemon: Daemon) -> a
     let log_file = daemon.process.config.borrow().str("log_file").to_owned();
     let audit = Rc::new(AuditLog::open(&own.dir, Path::new(&log_file))?);
     let handler: Handler = {
-        let (shell, audit) = (shell.clone(), audit.clone());
+        let shell = shell.clone();
+        let audit = audit.clone();
         Rc::new(move |request, file| {
-            let (shell, audit) = (shell.get().and_then(Weak::upgrade), audit.clone());
+            let shell = shell.get().and_then(Weak::upgrade);
+            let audit = audit.clone();
             Box::pin(async move {
                 match shell {
                     Some(shell) => front::serve(shell, audit, request, file).await,
@@ -73,14 +75,16 @@ pub async fn serve(own: CloudFlags, member: MemberFile, mut daemon: Daemon) -> a
     };
     let page = dashboard::new(handler.clone(), shell.clone());
     let handler = dashboard::beside(page.clone(), handler);
-    let (refusal, more_headers) = (cloud_core::service::refusal, web::browser_headers);
+    let refusal = cloud_core::service::refusal;
+    let more_headers = web::browser_headers;
     let limits = Limits { is_agents, refusal, more_headers, ..Limits::default() };
     let is_file = |r: &_| takes_bytes(r) || web::is_upload(r) || large_bodies::applies_to(r);
     let tls = tls::Acceptor::default();
     let serve = |listener| Server::serve(listener, "identity", limits, is_file, handler.clone(), &tls);
     let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
     let server = serve(TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?)?;
-    let (at, url) = (server.addr(), bootstrap::url(server.addr()));
+    let at = server.addr();
+    let url = bootstrap::url(server.addr());
     bootstrap::begin(&own.dir, &secret, &options, &url, own.tls)?;
 
     let db = store::open(&own.dir, &member.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;

@@ -106,7 +106,8 @@ pub async fn hold(
     own: SocketAddr,
     serve: impl Fn(TcpListener) -> std::io::Result<Rc<Server>>,
 ) {
-    let (raft_group, mut membership) = (&shell.requests.raft_group, shell.membership.subscribe());
+    let raft_group = &shell.requests.raft_group;
+    let mut membership = shell.membership.subscribe();
     loop {
         let shared = membership.wait_for(|m| m.shared_address.is_some()).await.map(|m| m.shared_address);
         let Ok(Some(address)) = shared else { return };

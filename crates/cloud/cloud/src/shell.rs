@@ -120,7 +120,8 @@ impl Host<Cloud> for Shell {
         match effect {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
             CloudEffect::Work(number, work @ (Work::Inventory { .. } | Work::Directory(_))) => {
-                let (ceph, requests) = (self.ceph(), self.requests.clone());
+                let ceph = self.ceph();
+                let requests = self.requests.clone();
                 tokio::task::spawn_local(async move {
                     let found = ceph.inventory(work).await.map_err(|fail| fail.why);
                     requests.event(CloudEvent::Done(number, WorkResult::Inventory(found)));

@@ -62,7 +62,8 @@ impl Sweeper {
                 before = Ok(());
                 continue;
             };
-            let (began, mut swept) = (Instant::now(), Ok(()));
+            let began = Instant::now();
+            let mut swept = Ok(());
             for CephPool { account, name } in pools {
                 let sweep = async move |local| trash::sweep(local, &name).await;
                 swept =

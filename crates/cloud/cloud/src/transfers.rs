@@ -65,7 +65,8 @@ impl Transfers {
             let message = format!("This project has {ADMITTED_MAX} transfers of images that run or wait.");
             return Err(Fault::new(429, message).with("retry-after", "5"));
         }
-        let (all_own, shared) = (self.own.clone(), self.shared.clone());
+        let all_own = self.own.clone();
+        let shared = self.shared.clone();
         Ok(Transfer { project: project.clone(), all_own, shared, permits: Vec::new() })
     }
 }
@@ -133,7 +134,8 @@ mod tests {
             assert_eq!(late.poll(), 1);
             late.running.clear();
         }
-        let (_last, mut beyond) = (Client::new(&all, "last", 1), Client::new(&all, "beyond", 1));
+        let _last = Client::new(&all, "last", 1);
+        let mut beyond = Client::new(&all, "beyond", 1);
         assert_eq!(beyond.poll(), 0, "memory is bounded");
         stalled.pop();
         assert_eq!(beyond.poll(), 1);

@@ -8,7 +8,8 @@ use std::os::unix::fs::FileExt;
 fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [format, from, to] = &args[..] else { return Err("usage: convert FORMAT IMAGE RAW".into()) };
-    let (from, to) = (File::open(from)?, File::create(to)?);
+    let from = File::open(from)?;
+    let to = File::create(to)?;
     let length = from.metadata()?.len();
     let read = |need: Need| {
         let mut bytes = vec![0; need.length.min(length.saturating_sub(need.offset) as usize)];

@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn each_codec_gives_the_cluster_back_and_ignores_what_follows() {
         let all = cluster();
-        let (raw, zlib) = (compress_to_vec(&all, 6), compress_to_vec_zlib(&all, 6));
+        let raw = compress_to_vec(&all, 6);
+        let zlib = compress_to_vec_zlib(&all, 6);
         let frames =
             [zstd(&all[..9000], CompressionLevel::Fastest), zstd(&all[9000..], CompressionLevel::Fastest)];
         let behind = |bytes: &[u8]| [bytes, &[0x5a; 300]].concat();

@@ -49,7 +49,8 @@ impl Sparse {
             let first = need.offset / SECTOR as u64;
             for (number, sector) in self.sectors.range(first..end.div_ceil(SECTOR as u64)) {
                 let at = number * SECTOR as u64;
-                let (from, to) = (at.max(need.offset), (at + SECTOR as u64).min(end));
+                let from = at.max(need.offset);
+                let to = (at + SECTOR as u64).min(end);
                 out[(from - need.offset) as usize..(to - need.offset) as usize]
                     .copy_from_slice(&sector[(from - at) as usize..(to - at) as usize]);
             }
@@ -126,7 +127,9 @@ fn reason(refused: &Refused) -> u64 {
 
 /// The kinds of extents that were there, a bit each, and roughly their number.
 fn read(file: &Sparse, reader: &mut Reader) -> Result<u64, Refused> {
-    let (mut at, mut kinds, mut count) = (0, 0, 1u64);
+    let mut at = 0;
+    let mut kinds = 0;
+    let mut count = 1u64;
     for _ in 0..STEPS {
         let extent = match reader.next()? {
             Step::Need(need) => {

@@ -59,7 +59,8 @@ impl Writer {
             if fresh.is_empty() {
                 continue;
             }
-            let (from, length) = (count, fresh.end - fresh.start);
+            let from = count;
+            let length = fresh.end - fresh.start;
             match runs.last_mut() {
                 Some((last, _)) if last.end == fresh.start => last.end = fresh.end,
                 _ => runs.push((fresh, from)),
@@ -71,7 +72,8 @@ impl Writer {
         spans.dedup();
         let tables = size.div_ceil(CLUSTER * ENTRIES).div_ceil(ENTRIES) + spans.len() as u64;
         // The counts are counted, too: more of them may need one more block.
-        let (mut blocks, mut list) = (1, 1);
+        let mut blocks = 1;
+        let mut list = 1;
         while 1 + list + blocks + tables + count > blocks * COUNTS {
             blocks += 1;
             list = blocks.div_ceil(ENTRIES);

@@ -92,7 +92,8 @@ fn damaged_messages_end_a_session_at_most() {
         read,
     ];
     let mut m = leader();
-    let (mut ended, mut session) = (0, 10);
+    let mut ended = 0;
+    let mut session = 10;
     for turn in 0..20_000_usize {
         let mut msg = whole[turn % whole.len()].clone();
         // One byte is another one, or the end is missing.

@@ -44,7 +44,8 @@ fn env(name: &str) -> Option<u64> {
 
 #[test]
 fn every_addition_is_made_once() {
-    let (seeds, mut total) = (env("COUNTERS_SEEDS").unwrap_or(100), Done::default());
+    let seeds = env("COUNTERS_SEEDS").unwrap_or(100);
+    let mut total = Done::default();
     let mut broken = Vec::new();
     for seed in 0..seeds {
         match run(seed, false, false) {

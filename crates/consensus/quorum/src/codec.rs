@@ -132,7 +132,10 @@ impl Decode for Envelope {
         let from = NodeId(node_id(&mut d)?);
         let to = NodeId(node_id(&mut d)?);
         let term = number(&mut d, "envelope term")?;
-        let (nonce, stamp, lease_us, leads) = (d.u64()?, d.u64()?, d.u64()?, d.bool()?);
+        let nonce = d.u64()?;
+        let stamp = d.u64()?;
+        let lease_us = d.u64()?;
+        let leads = d.bool()?;
         let echo = d.get()?;
         let visible = number(&mut d, "visible index")?;
         let n = d.count("quorum", 8)?;
@@ -271,7 +274,8 @@ pub(crate) fn put_entry(e: &mut Encoder, entry: &eraftpb::Entry) {
 /// Reads an entry.
 pub(crate) fn get_entry(d: &mut Decoder<'_>) -> Result<eraftpb::Entry, DencError> {
     let (_, mut d) = d.open("log entry", 1)?;
-    let (term, index) = (number(&mut d, "entry term")?, number(&mut d, "entry index")?);
+    let term = number(&mut d, "entry term")?;
+    let index = number(&mut d, "entry index")?;
     let mut entry = eraftpb::Entry { term, index, ..eraftpb::Entry::default() };
     let kind = d.u8()?;
     let payload = d.blob()?;
@@ -406,7 +410,8 @@ impl Decode for Conf {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("quorum members", 1)?;
         let index = number(&mut d, "members index")?;
-        let (voters, learners) = (get_ids(&mut d)?, get_ids(&mut d)?);
+        let voters = get_ids(&mut d)?;
+        let learners = get_ids(&mut d)?;
         // A member that was never let in has none.
         if !(voters.is_empty() && learners.is_empty()) {
             check_members(&voters, &learners)?;

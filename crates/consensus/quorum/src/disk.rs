@@ -137,7 +137,8 @@ pub fn meta_id(meta: &Bytes) -> Result<NodeId, DencError> {
 /// Checks what was read and gives the identity, the log and whether this store ever took part in an election.
 pub(crate) fn open(loaded: &Loaded) -> Result<(u64, MemLog, bool), LoadError> {
     let meta: Meta = denc::from_bytes_exact(&loaded.meta)?;
-    let (mut index, mut term) = (meta.start.index, meta.start.term);
+    let mut index = meta.start.index;
+    let mut term = meta.start.term;
     let mut entries = Vec::with_capacity(loaded.entries.len());
     for b in &loaded.entries {
         let mut d = Decoder::new(b);

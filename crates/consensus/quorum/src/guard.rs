@@ -128,7 +128,8 @@ impl LocalState<'_> {
         if (m.index == 0) != (m.log_term == 0) {
             return bad("a place without a term");
         }
-        let (mut index, mut term) = (m.index, m.log_term);
+        let mut index = m.index;
+        let mut term = m.log_term;
         for e in m.get_entries() {
             if e.index != index + 1 {
                 return bad("a gap between entries");

@@ -154,7 +154,8 @@ impl Storage for MemLog {
             return Err(compacted());
         }
         let max = max_size.into().unwrap_or(u64::MAX);
-        let (mut out, mut size) = (Vec::new(), 0u64);
+        let mut out = Vec::new();
+        let mut size = 0u64;
         let from = usize::try_from(low - self.start.index - 1).unwrap_or(usize::MAX);
         for e in self.entries.iter().skip(from).take_while(|e| e.index < high) {
             size += entry_len(e);

@@ -636,7 +636,8 @@ impl Quorum {
             return;
         }
         if self.leading.as_ref().is_none_or(|l| l.term != raft.term) {
-            let (term, first) = (raft.term, raft.raft_log.last_index());
+            let term = raft.term;
+            let first = raft.raft_log.last_index();
             let conf = self.conf();
             let quiet_since = self.members_changed.max(self.started);
             let mut leases = LeaderLeases::new(self.id, self.cfg.timing, self.now, &conf.voters, quiet_since);
@@ -781,7 +782,8 @@ impl Quorum {
     /// The state machine's transaction for `durable` is on disk: what lies far behind it may go.
     fn compact(&mut self, durable: u64) {
         let store = self.raw.store();
-        let (start, limits) = (store.start().index, &self.cfg.limits);
+        let start = store.start().index;
+        let limits = &self.cfg.limits;
         let durable = durable.min(self.applied).min(store.last());
         self.durable = self.durable.max(durable);
         let target = match store.bytes() > limits.keep_bytes {

@@ -89,7 +89,8 @@ impl Quorum {
 
     /// True for the offer of a state that we need: the library hears of it when it is here.
     pub(crate) fn must_fetch(&self, m: &Message) -> bool {
-        let (raft, at) = (&self.raw.raft, m.get_snapshot().get_metadata());
+        let raft = &self.raw.raft;
+        let at = m.get_snapshot().get_metadata();
         m.get_msg_type() == MessageType::MsgSnapshot
             && raft.state != StateRole::Leader
             && m.term >= raft.term
@@ -102,7 +103,8 @@ impl Quorum {
         let s = message.get_snapshot();
         // (It was decoded when the message was let in.)
         let Ok(SnapshotBody { offer, .. }) = denc::from_bytes_exact(&s.data) else { return };
-        let (from, index) = (NodeId(message.from), s.get_metadata().index);
+        let from = NodeId(message.from);
+        let index = s.get_metadata().index;
         self.effects.push(Effect::Fetch { from, index, offer });
         self.fetching = Some(message);
     }

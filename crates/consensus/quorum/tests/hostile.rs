@@ -138,7 +138,8 @@ fn bytes_of(env: &Envelope) -> Bytes {
 
 #[test]
 fn no_message_of_a_peer_makes_a_member_panic() {
-    let (mut sent, mut refused) = (0, 0);
+    let mut sent = 0;
+    let mut refused = 0;
     let seeds = std::env::var("QUORUM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);

@@ -122,7 +122,8 @@ fn a_lone_member_leads_at_once_and_commits_with_one_transaction_and_no_message()
 
 #[test]
 fn a_vote_leaves_after_it_is_durable_and_a_restarted_voter_waits() {
-    let (mut a, mut b) = (member(1, 3, 0), member(2, 3, 0));
+    let mut a = member(1, 3, 0);
+    let mut b = member(2, 3, 0);
     // Nobody leads: after two seconds of silence one asks whether it would be elected, which promises
     // nothing.
     let requests = (0..22).map(|n| a.handle(at(n * 100), Event::Tick)).find(|e| !sends(e).is_empty());

@@ -97,7 +97,8 @@ fn how_many() -> u64 {
 fn many_seeds_keep_one_history_and_come_back_to_life() {
     let seeds = how_many();
     let from = env("QUORUM_FROM").unwrap_or(0);
-    let (mut total, mut broken) = (Outcome::default(), Vec::new());
+    let mut total = Outcome::default();
+    let mut broken = Vec::new();
     let threads = 2;
     let results: Vec<(u64, Result<Outcome, String>)> = std::thread::scope(|s| {
         let workers: Vec<_> = (0..threads)

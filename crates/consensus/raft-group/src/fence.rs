@@ -90,7 +90,8 @@ impl Fence {
     }
 
     fn write_marker(&self, level: u16) -> io::Result<()> {
-        let (first, later) = (self.dir.join(FIRST_FILE), self.dir.join(LATER_FILE));
+        let first = self.dir.join(FIRST_FILE);
+        let later = self.dir.join(LATER_FILE);
         let folder = File::open(&self.dir)?;
         if self.level == levels::FIRST {
             // A raise that was cut short has left a link, or after a copy of the folder an outdated file.

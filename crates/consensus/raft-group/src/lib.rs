@@ -315,7 +315,8 @@ impl<M: Machine> RaftGroup<M> {
     /// Keeps the quorum's time, the store's reports and the sessions going. Ends when this member can take no
     /// part any more: then its process must end. To be called once.
     pub async fn run(&self) -> anyhow::Error {
-        let (reports, views) = (self.reports.borrow_mut().take(), self.views.borrow_mut().take());
+        let reports = self.reports.borrow_mut().take();
+        let views = self.views.borrow_mut().take();
         let Some((mut reports, mut views)) = reports.zip(views) else {
             return anyhow!("this member runs already");
         };

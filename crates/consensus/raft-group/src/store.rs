@@ -248,8 +248,8 @@ pub fn read_all(store: &Store) -> anyhow::Result<Opened> {
         entries,
         applied: applied(&t)?.context("the store has no applied index")?,
     };
-    let (may_bootstrap, is_retired) =
-        (record(&t, BOOTSTRAP_KEY)?.is_some(), record(&t, RETIRED_KEY)?.is_some());
+    let may_bootstrap = record(&t, BOOTSTRAP_KEY)?.is_some();
+    let is_retired = record(&t, RETIRED_KEY)?.is_some();
     Ok(Opened { keys, loaded, may_bootstrap, is_retired })
 }
 

@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn a_state_goes_from_store_to_store_as_it_was_when_the_view_was_opened() {
-        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let from = tempfile::tempdir().unwrap();
+        let to = tempfile::tempdir().unwrap();
         create(from.path(), &state(), NodeId(5), true).unwrap();
         create(to.path(), &BTreeMap::from([("old".to_owned(), Bytes::new())]), NodeId(6), false).unwrap();
         let opened = |dir: &tempfile::TempDir| open(dir.path(), "a", NodeId(9), levels::FIRST).unwrap();
@@ -124,7 +125,8 @@ mod tests {
         let view = View::open(sender.db(), 7, tx).unwrap();
         let Some(Ok(ViewRead::Open(7, 0, sum))) = rx.blocking_recv() else { panic!("the view opens") };
         let mut next = Some(StateCursor::default());
-        let (mut pieces, mut cut) = (0, Vec::new());
+        let mut pieces = 0;
+        let mut cut = Vec::new();
         while let Some(from) = next {
             // The sender's state changes all the time.
             let mut batch = Batch::default();

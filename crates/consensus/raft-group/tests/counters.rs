@@ -179,19 +179,23 @@ fn main() -> anyhow::Result<()> {
     for name in NAMES {
         raft_group.start(name)?;
     }
-    let (stop, acknowledged) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let acknowledged = AtomicU64::new(0);
     let more = |n: u64| {
         let from = acknowledged.load(Relaxed);
         wait_until("no addition was acknowledged", || (acknowledged.load(Relaxed) >= from + n).then_some(()))
     };
     let total: u64 = std::thread::scope(|s| {
-        let (dir, stop, acknowledged) = (dir.path(), &stop, &acknowledged);
+        let dir = dir.path();
+        let stop = &stop;
+        let acknowledged = &acknowledged;
         let clients: Vec<_> =
             (1..=CLIENTS).map(|c| s.spawn(move || add(dir, c, stop, acknowledged))).collect();
         let killed = (|| {
             more(50)?;
             for _ in 0..KILLS {
-                let (leader, since) = (raft_group.leader()?, Instant::now());
+                let leader = raft_group.leader()?;
+                let since = Instant::now();
                 raft_group.kill(leader)?;
                 more(20)?;
                 println!(
@@ -214,7 +218,8 @@ fn main() -> anyhow::Result<()> {
         for name in NAMES {
             let sums = ["read all", "read twice"].map(|what| request(dir.path(), &[name], 99, 1, what));
             let [all, twice] = sums;
-            let (all, twice) = (all?, twice?);
+            let all = all?;
+            let twice = twice?;
             println!(
                 "{when}: {name} has {all} of {total} acknowledged additions, and {twice} that were made twice"
             );

@@ -101,7 +101,9 @@ impl Decode for Record {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("answered request", 1)?;
         let request_id = RequestId { client: d.u64()?, kind: d.u16()?, tid: d.u64()? };
-        let (kind, version, compat) = (d.u16()?, d.u16()?, d.u16()?);
+        let kind = d.u16()?;
+        let version = d.u16()?;
+        let compat = d.u16()?;
         let answer = Answer { kind, version, compat, front: d.get()?, data: d.get()? };
         Ok(Record { request_id, answer })
     }
@@ -236,7 +238,8 @@ mod tests {
 
     #[test]
     fn an_answer_is_known_once_it_is_committed() {
-        let (mut log, mut kv) = (Answers::default(), Stored::new());
+        let mut log = Answers::default();
+        let mut kv = Stored::new();
         let mut b = Batch::default();
         log.remember([(request_id(1), answer(b"ok"))], &mut b);
         assert!(log.answer(&request_id(1)).is_none());
@@ -248,7 +251,8 @@ mod tests {
 
     #[test]
     fn a_busy_client_makes_nobody_elses_answer_forgotten() {
-        let (mut log, mut kv) = (Answers::default(), Stored::new());
+        let mut log = Answers::default();
+        let mut kv = Stored::new();
         give(&mut log, &mut kv, &[request_of(7, 1)], &answer(b"once"));
         for tid in 1..=3 * KEPT as u64 {
             give(&mut log, &mut kv, &[request_id(tid)], &answer(b"ok"));
@@ -263,7 +267,8 @@ mod tests {
 
     #[test]
     fn no_more_are_kept_than_the_bounds_allow() {
-        let (mut log, mut kv) = (Answers::default(), Stored::new());
+        let mut log = Answers::default();
+        let mut kv = Stored::new();
         for client in 1..=KEPT as u64 + 5 {
             give(&mut log, &mut kv, &[request_of(client, 1)], &answer(b"ok"));
         }

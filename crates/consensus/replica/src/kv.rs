@@ -81,7 +81,8 @@ impl Proposal {
     /// From an entry of the members' log; values get bytes of their own, so that the entry is not kept alive.
     pub fn from_bytes(bytes: &Bytes) -> Result<Proposal, DencError> {
         let mut d = Decoder::new(bytes);
-        let (version, mut batch) = (d.u64()?, d.get::<Batch>()?);
+        let version = d.u64()?;
+        let mut batch = d.get::<Batch>()?;
         d.expect_end("proposal")?;
         for v in batch.changes.values_mut().flatten() {
             *v = Bytes::copy_from_slice(v);

@@ -152,8 +152,9 @@ mod tests {
     fn a_member_that_begins_anew_takes_its_sessions_with_it_and_only_those() {
         let mut p = Proxies::new();
         let admin = client("admin", "all");
-        let (one, two, other) =
-            (p.find(A, 0, &admin).id, p.find(A, u64::MAX, &admin).id, p.find(B, 0, &admin).id);
+        let one = p.find(A, 0, &admin).id;
+        let two = p.find(A, u64::MAX, &admin).id;
+        let other = p.find(B, 0, &admin).id;
         assert_eq!(p.member_gone(A), [one, two]);
         assert_eq!((p.whose(one), p.whose(other)), (None, Some((B, 0))));
         let again = p.find(A, 0, &admin);

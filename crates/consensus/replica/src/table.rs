@@ -153,7 +153,8 @@ mod tests {
         let mut t: Table<String> = Table::take("t/", &mut Stored::new());
         let mut pending = PendingChanges::default();
         let mut commit = |t: &mut Table<String>, change: fn(&mut PendingTable<'_, String>)| {
-            let (mut b, mut pending_table) = (Batch::default(), PendingTable::new(t, &mut pending));
+            let mut b = Batch::default();
+            let mut pending_table = PendingTable::new(t, &mut pending);
             change(&mut pending_table);
             assert!(pending_table.is_dirty());
             pending_table.encode_pending(&mut b);

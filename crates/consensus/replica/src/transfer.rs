@@ -328,7 +328,8 @@ mod tests {
     fn a_state_arrives_whole_whatever_the_size_of_the_pieces() {
         for capacity in (1..200).chain([10_000]) {
             for s in [state(1), State::new()] {
-                let (mut i, mut staged) = (incoming(&s, 7), State::new());
+                let mut i = incoming(&s, 7);
+                let mut staged = State::new();
                 let mut last = false;
                 while !last {
                     let want = i.want().expect("it is not all there");
@@ -344,8 +345,10 @@ mod tests {
 
     #[test]
     fn repeated_pieces_and_those_of_other_transfers_change_nothing() {
-        let (s, other) = (state(1), state(9));
-        let (mut i, mut staged) = (incoming(&s, 7), State::new());
+        let s = state(1);
+        let other = state(9);
+        let mut i = incoming(&s, 7);
+        let mut staged = State::new();
         let mut before: Vec<Part> = Vec::new();
         let mut last = false;
         while !last {

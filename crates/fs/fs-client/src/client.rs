@@ -143,7 +143,8 @@ impl<M: Mount> Client<M> {
 
     /// All names of a directory.
     pub async fn list(&self, dir: &Node) -> Result<Vec<(Bytes, Node)>, Errno> {
-        let (mut all, mut cursor) = (Vec::new(), Cursor::default());
+        let mut all = Vec::new();
+        let mut cursor = Cursor::default();
         while !cursor.is_end {
             all.extend(self.list_page(dir, &mut cursor).await?);
         }
@@ -152,7 +153,8 @@ impl<M: Mount> Client<M> {
 
     /// The names in a directory's `.snap`. Those of snapshots further up begin with an underscore.
     pub async fn list_snapshots(&self, dir: &Node) -> Result<Vec<Bytes>, Errno> {
-        let (mut all, mut cursor) = (Vec::new(), Cursor::default());
+        let mut all = Vec::new();
+        let mut cursor = Cursor::default();
         while !cursor.is_end {
             all.extend(self.page(Op::Lssnap, dir, &mut cursor).await?.map(|(name, _)| name));
         }
@@ -246,7 +248,8 @@ impl<M: Mount> Client<M> {
     pub async fn setxattr(&self, node: &Node, name: &'static str, value: String) -> Result<(), Errno> {
         let op =
             Op::Setxattr(SetxattrArgs { osdmap_epoch: self.0.rados().map().epoch, ..Default::default() });
-        let (path2, data) = (FilePath::new(Ino::NONE, name), value.into());
+        let path2 = FilePath::new(Ino::NONE, name);
+        let data = value.into();
         self.send(MClientRequest { path2, data, ..request(op, node.path.clone()) }).await.map(drop)
     }
 

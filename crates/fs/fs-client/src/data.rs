@@ -31,7 +31,8 @@ pub struct NewFile {
 
 /// The snapshots that apply in the first of these realms; each is followed by its parent.
 fn snap_context(realms: &[RealmInfo]) -> SnapContext {
-    let (mut snaps, mut since) = (BTreeSet::new(), SnapId(0));
+    let mut snaps = BTreeSet::new();
+    let mut since = SnapId(0);
     for realm in realms {
         snaps.extend(realm.snaps.iter().chain(&realm.prior_parent_snaps).filter(|id| **id >= since));
         since = since.max(realm.parent_since);
@@ -69,7 +70,8 @@ impl<M: Mount> Client<M> {
             let truncate_size = stat.layout.object_len(extent.object, stat.truncate_size);
             op.set_extent(Extent { truncate_size, truncate_seq: stat.truncate_seq, ..op.extent() });
         }
-        let (pool, name) = (self.pool(&stat.layout).at(stat.snap), stat.ino.object(extent.object));
+        let pool = self.pool(&stat.layout).at(stat.snap);
+        let name = stat.ino.object(extent.object);
         match pool.operate(name, rados_core::Op::read().with(op)).await {
             Ok(answer) if answer.output(0).len() as u64 > length => Err(Errno::EIO),
             Ok(answer) => Ok((length, answer.output(0))),

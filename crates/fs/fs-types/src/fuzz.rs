@@ -64,7 +64,8 @@ fn frag_tree(bytes: &Bytes) -> Result<Bytes, DencError> {
 }
 
 fn journal_entries(bytes: &Bytes) -> Result<Bytes, DencError> {
-    let (mut d, mut e) = (Decoder::new(bytes), denc::Encoder::new(Features::ALL));
+    let mut d = Decoder::new(bytes);
+    let mut e = denc::Encoder::new(Features::ALL);
     let start = d.u64()?;
     e.u64(start);
     loop {

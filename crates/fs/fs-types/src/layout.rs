@@ -81,7 +81,8 @@ impl Layout {
     /// Where the byte at `offset` lies, and how many follow it in its stripe unit.
     pub fn locate(&self, offset: u64) -> Extent {
         let (unit, count, units) = self.geometry();
-        let (block, within) = (offset / unit, offset % unit);
+        let block = offset / unit;
+        let within = offset % unit;
         let stripe = block / count;
         Extent {
             object: stripe / units * count + block % count,
@@ -109,7 +110,8 @@ impl Layout {
         let (unit, count, units) = self.geometry();
         let set_start = (object / count).saturating_mul(self.period());
         let in_set = size.saturating_sub(set_start).min(self.period());
-        let (stripes, rest) = (in_set / (unit * count), in_set % (unit * count));
+        let stripes = in_set / (unit * count);
+        let rest = in_set % (unit * count);
         (stripes * unit + rest.saturating_sub(object % count * unit).min(unit)).min(unit * units)
     }
 
@@ -124,7 +126,9 @@ impl Layout {
 
     /// Reads the fixed form.
     pub(crate) fn decode_legacy(d: &mut Decoder<'_>) -> Result<Layout, DencError> {
-        let (stripe_unit, stripe_count, object_size) = (d.u32()?, d.u32()?, d.u32()?);
+        let stripe_unit = d.u32()?;
+        let stripe_count = d.u32()?;
+        let object_size = d.u32()?;
         d.skip(12)?;
         Ok(match (stripe_unit, stripe_count, object_size, d.i32()?) {
             (0, 0, 0, 0) => Layout::NONE,

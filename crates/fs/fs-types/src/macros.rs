@@ -128,7 +128,8 @@ macro_rules! flags {
             type Output = $name;
             #[inline]
             fn $f(self, other: $name) -> $name {
-                let ($a, $b) = (self.0, other.0);
+                let $a = self.0;
+                let $b = other.0;
                 $name($bits)
             }
         }

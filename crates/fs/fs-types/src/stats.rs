@@ -137,7 +137,10 @@ impl Decode for NestStat {
     const MIN_SIZE: usize = 62;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = open(d, "nest_info_t", 2, 3)?;
-        let (version, rbytes, rfiles, rsubdirs) = (d.u64()?, d.i64()?, d.i64()?, d.i64()?);
+        let version = d.u64()?;
+        let rbytes = d.i64()?;
+        let rfiles = d.i64()?;
+        let rsubdirs = d.i64()?;
         d.skip(8)?;
         Ok(NestStat { version, rbytes, rfiles, rsubdirs, rsnaps: d.i64()?, rctime: d.get()? })
     }

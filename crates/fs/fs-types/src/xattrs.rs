@@ -91,7 +91,8 @@ impl Decode for Xattrs {
     const MIN_SIZE: usize = 4;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let start = d.position();
-        let (mut previous, mut sorted) = (None, true);
+        let mut previous = None;
+        let mut sorted = true;
         for _ in 0..d.count("xattrs", 8)? {
             let name = Some(slice(d)?);
             slice(d)?;

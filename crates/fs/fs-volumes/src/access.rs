@@ -82,7 +82,8 @@ impl<M: Mount> Volume<M> {
 
     async fn target(&self, subvolume: &Subvolume) -> Result<Target> {
         let layout = &subvolume.data()?.stat.layout;
-        let (path, pool) = (subvolume.path().to_owned(), self.pool_name(layout).await?);
+        let path = subvolume.path().to_owned();
+        let pool = self.pool_name(layout).await?;
         let namespace = namespace_of(layout);
         if let Some(odd) =
             path.split('/').chain([pool.as_str()]).chain(namespace.as_deref()).find(|name| !is_plain(name))
@@ -115,15 +116,16 @@ impl<M: Mount> Volume<M> {
 
     /// Returns the user's key if the command names a tenant.
     pub(crate) async fn authorize(&self, subvolume: &Subvolume, request: &CommandRequest) -> Result<String> {
-        let (user, tenant) =
-            (command::need(request, "auth_id")?, request.str("tenant_id").filter(|id| !id.is_empty()));
+        let user = command::need(request, "auth_id")?;
+        let tenant = request.str("tenant_id").filter(|id| !id.is_empty());
         names::check("auth ID", &user)?;
         let level = request.str("access_level").unwrap_or_else(|| "rw".to_owned());
         if level != "r" && level != "rw" {
             return fail(Errno::EINVAL, format!("invalid access level '{level}': it must be 'r' or 'rw'"));
         }
         let _guard = self.locks.lock([Key::User(user.clone())]).await;
-        let (entity, target) = (format!("client.{user}"), self.target(subvolume).await?);
+        let entity = format!("client.{user}");
+        let target = self.target(subvolume).await?;
         let existing = self.user(&entity).await?.map(|(_, caps)| caps);
         let (base, mut of_user, mut of_subvolume) = self.load_records(subvolume, &user).await?;
         match of_user.members.get("tenant_id") {

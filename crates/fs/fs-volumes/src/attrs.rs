@@ -61,7 +61,8 @@ impl Attrs {
 /// `2026-01-31 12:00:00`, in UTC.
 pub(crate) fn timestamp(time: Utime) -> String {
     let t = time::OffsetDateTime::UNIX_EPOCH + time::Duration::seconds(time.sec.into());
-    let (month, (hour, minute, second)) = (u8::from(t.month()), t.to_hms());
+    let month = u8::from(t.month());
+    let (hour, minute, second) = t.to_hms();
     format!("{}-{month:02}-{:02} {hour:02}:{minute:02}:{second:02}", t.year(), t.day())
 }
 
@@ -138,7 +139,8 @@ impl<M: Mount> Volume<M> {
     /// The members of `info` that both kinds have.
     pub(crate) async fn describe(&self, dir: &Node, mon_addrs: &[String]) -> Result<Value> {
         let stat = self.fs.stat(dir).await.during("stat")?.stat;
-        let (used, quota) = (stat.rstat.rbytes, stat.quota.max_bytes);
+        let used = stat.rstat.rbytes;
+        let quota = stat.quota.max_bytes;
         Ok(json!({
             "uid": stat.uid,
             "gid": stat.gid,

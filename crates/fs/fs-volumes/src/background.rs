@@ -76,7 +76,8 @@ impl<M: Mount> Volume<M> {
     }
 
     fn start(self: &Rc<Self>, kind: Kind, entry: String) {
-        let (volume, job) = (self.clone(), Rc::new(Job::default()));
+        let volume = self.clone();
+        let job = Rc::new(Job::default());
         self.jobs.all.borrow_mut().insert((kind, entry.clone()), job.clone());
         self.rados().spawn(async move {
             let (what, result) = match kind {

@@ -54,7 +54,8 @@ impl<M: Mount> Volume<M> {
         let snapshot = command::need(request, "snap_name")?;
         let id =
             SubvolumeId::new(request.str("target_group_name"), command::need(request, "target_sub_name")?)?;
-        let (staging, entry) = (self.new_uuid(), self.new_uuid());
+        let staging = self.new_uuid();
+        let entry = self.new_uuid();
         let keys = [Key::Trash(staging.clone()), Key::Path(source_id.path()), Key::Path(id.path())];
         let _guard = self.locks.lock(keys).await;
 
@@ -195,9 +196,11 @@ impl<M: Mount> Volume<M> {
             let _guard = self.locks.lock([Key::Path(source_id.path())]).await;
             self.snapshot_data(&self.open(&source_id, "clone-source").await?, &snapshot).await?
         };
-        let (target, quota) = (clone.data()?, source.stat.quota);
+        let target = clone.data()?;
+        let quota = source.stat.quota;
         // A snapshot's statistics are an estimate.
-        let (total, percent) = (source.stat.rstat.rbytes.max(1) as u64, Cell::new(0));
+        let total = source.stat.rstat.rbytes.max(1) as u64;
+        let percent = Cell::new(0);
         let progress = |bytes: u64| {
             let now = (bytes.saturating_mul(100) / total).min(99);
             if percent.replace(now) != now {

@@ -120,7 +120,8 @@ impl<M: Mount> TreeCopy<'_, M> {
 
     /// Makes an inode like `source`. It is root's until it is whole, so it has no permissions yet.
     async fn make(&self, source: &Node, dir: &Node, name: &[u8]) -> Result<Node, Errno> {
-        let (stat, xattrs) = (&source.stat, source.stat.xattrs.clone().unwrap_or_default());
+        let stat = &source.stat;
+        let xattrs = source.stat.xattrs.clone().unwrap_or_default();
         match stat.mode.file_type() {
             FileType::Symlink => self.fs.symlink(dir, name, stat.symlink.clone(), &xattrs).await,
             _ => self.fs.make(dir, name, stat.mode.with_permissions(0), stat.rdev, &xattrs).await,

@@ -17,7 +17,8 @@ impl Ini {
         // The last key, with its indentation: deeper lines continue its value.
         let mut last: Option<(String, usize)> = None;
         for line in text.trim_start_matches('\u{feff}').split('\n') {
-            let (content, indent) = (line.trim(), line.len() - line.trim_start().len());
+            let content = line.trim();
+            let indent = line.len() - line.trim_start().len();
             if content.starts_with(['#', ';']) {
                 continue;
             }

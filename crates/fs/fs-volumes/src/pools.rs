@@ -29,7 +29,8 @@ async fn remove_pool(rados: &impl Rados, pool: &str) -> Result<Value> {
 /// Makes the pools `cephfs.NAME.meta` and `cephfs.NAME.data`, and a file system on them.
 pub async fn create_volume(rados: &impl Rados, name: &str) -> Answer {
     names::check_new("volume", name)?;
-    let (metadata, data) = (format!("cephfs.{name}.meta"), format!("cephfs.{name}.data"));
+    let metadata = format!("cephfs.{name}.meta");
+    let data = format!("cephfs.{name}.data");
     rados.await_map(None).await;
     let before = rados.map();
     let created = async {

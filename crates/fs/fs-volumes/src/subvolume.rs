@@ -106,7 +106,8 @@ impl Subvolume {
 
     /// Refuses an operation that its type or state does not allow. The names are those in stock's texts.
     pub fn check(&self, operation: &str) -> Result<()> {
-        let (name, kind) = (&self.id.name, self.kind());
+        let name = &self.id.name;
+        let kind = self.kind();
         let is_about_cloning = matches!(operation, "clone-status" | "clone-cancel");
         if is_about_cloning && kind != "clone" {
             let text = format!("operation '{operation}' is not allowed on subvolume '{name}' of type {kind}");
@@ -165,7 +166,8 @@ impl<M: Mount> Volume<M> {
             Some(_) => None,
             None => parse(self.read_file(&base, META).await?).filter(|meta| is_genuine(meta, id)),
         };
-        let (is_legacy, is_unrecorded) = (own.is_none(), own.is_none() && legacy.is_none());
+        let is_legacy = own.is_none();
+        let is_unrecorded = own.is_none() && legacy.is_none();
         let mut meta = own.or_else(|| parse(legacy)).unwrap_or_default();
         if is_unrecorded {
             meta.set(GLOBAL, "version", "1");

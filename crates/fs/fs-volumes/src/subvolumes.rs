@@ -127,7 +127,8 @@ impl<M: Mount> Volume<M> {
         mut subvolume: Subvolume,
         retain_snapshots: bool,
     ) -> Result<()> {
-        let (id, name) = (subvolume.id.clone(), &subvolume.id.name);
+        let id = subvolume.id.clone();
+        let name = &subvolume.id.name;
         if retain_snapshots && !subvolume.is_v2() {
             return fail(
                 Errno::EINVAL,

@@ -98,7 +98,8 @@ impl<M: Mount> Volume<M> {
         max: usize,
         keep: impl Fn(&str, &Node) -> bool,
     ) -> Result<Vec<String>> {
-        let (mut names, mut cursor) = (Vec::new(), Cursor::default());
+        let mut names = Vec::new();
+        let mut cursor = Cursor::default();
         while !cursor.is_end() && names.len() < max {
             let page = self.fs.list_page(dir, &mut cursor).await.during("readdir")?;
             let texts = page.iter().filter_map(|(name, node)| Some((str::from_utf8(name).ok()?, node)));
@@ -129,7 +130,8 @@ impl<M: Mount> Volume<M> {
             return fail(Errno::EFBIG, format!("{name} would have more than {FILE_MAX} bytes"));
         }
         let temporary = format!("{name}.tmp");
-        let (temporary, no_xattrs) = (temporary.as_bytes(), Xattrs::default());
+        let temporary = temporary.as_bytes();
+        let no_xattrs = Xattrs::default();
         let make = || self.fs.make(dir, temporary, Mode::new(FileType::File, 0o640), 0, &no_xattrs);
         let written = async {
             let node = match make().await.allow(Errno::EEXIST)? {
@@ -169,7 +171,8 @@ impl<M: Mount> Volume<M> {
 
     /// Moves a directory into the trash, which purges it later.
     pub(crate) async fn move_to_trash(&self, dir: &Node, name: &str) -> Result<()> {
-        let (trash, entry) = (self.ensure_trash().await?, self.new_uuid());
+        let trash = self.ensure_trash().await?;
+        let entry = self.new_uuid();
         let moved = self.fs.rename((dir, name.as_bytes()), (&trash, entry.as_bytes())).await;
         moved.during(format!("rename {name} to {TRASH}/{entry}"))
     }

@@ -81,7 +81,8 @@ fn query(rank: &Rank, request: &CommandRequest) -> Option<Result<Value, Refusal>
         "damage ls" => store.damage().map(damage_json).collect(),
         "scrub status" => {
             let status = store.scrub_status().map_or("no active scrubs running".into(), |scrub| {
-                let (checked, queued) = (scrub.inodes_checked, scrub.directories_queued);
+                let checked = scrub.inodes_checked;
+                let queued = scrub.directories_queued;
                 format!("scrub active ({checked} inodes checked, {queued} directories in the queue)")
             });
             json!({"status": status, "scrubs": {}})

@@ -147,7 +147,8 @@ impl<'a> Context<'a> {
     /// Succeeds when no client holds a cap or lease that is in the way of what was named so far. Otherwise
     /// all of them are revoked at once.
     pub fn acquire(&mut self) -> Result<(), Stop> {
-        let (state, client) = (&mut *self.state, self.client);
+        let state = &mut *self.state;
+        let client = self.client;
         let mut blocked = None;
         for Access { ino, claim, written } in self.footprint.accesses.iter().copied() {
             let is_about_size = claim.others.contains(Caps::FILE_WR);

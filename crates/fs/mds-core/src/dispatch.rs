@@ -25,7 +25,8 @@ impl State {
         let Some(connection) = self.connections.get(&id).filter(|connection| !connection.is_closing) else {
             return;
         };
-        let (client, waiting) = (connection.client(), connection.inbox.len() + self.recovery.replays.len());
+        let client = connection.client();
+        let waiting = connection.inbox.len() + self.recovery.replays.len();
         let waiting_bytes = connection.inbox_bytes;
         let outcome = if self.phase < state::RECONNECT || (self.is_serving() && waiting > 0) {
             Ok(Outcome::Later)
@@ -69,7 +70,8 @@ impl State {
             kinds::CLIENT_RECONNECT => self.reconnect(id, &message.decode()?),
             // A client sends these before its reconnect, on the same connection.
             kinds::CLIENT_REQUEST if status == Some(Status::Reconnecting) => {
-                let (mut request, tid) = (message.decode::<MClientRequest>()?, message.header.tid);
+                let mut request = message.decode::<MClientRequest>()?;
+                let tid = message.header.tid;
                 let is_replay = request.flags.contains(RequestFlags::REPLAY);
                 // They are about the caps as the last daemon numbered them.
                 request.releases.clear();
@@ -94,7 +96,8 @@ impl State {
     }
 
     fn serve(&mut self, id: u64, client: ClientId, message: &Message) -> Result<Outcome, DencError> {
-        let (kind, tid) = (message.header.kind, message.header.tid);
+        let kind = message.header.kind;
+        let tid = message.header.tid;
         let session =
             if kind == kinds::CLIENT_SESSION { Some(message.decode::<MClientSession>()?) } else { None };
         match session {

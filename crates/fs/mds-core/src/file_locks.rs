@@ -169,10 +169,12 @@ impl FileLocks {
     /// Clears `new`'s range among its owner's locks, and with `hold` puts it there. False beyond the limit.
     fn replace(&mut self, file: File, mut new: Lock, hold: bool) -> bool {
         let owner = new.owner();
-        let (from, to) = (new.start.saturating_sub(1), new.last.saturating_add(1));
+        let from = new.start.saturating_sub(1);
+        let to = new.last.saturating_add(1);
         let own = self.held.get(&file).and_then(|owners| owners.get(&owner));
         let removed: Vec<Lock> = own.into_iter().flat_map(|r| overlapping(r, from, to)).copied().collect();
-        let (start, last) = (new.start, new.last);
+        let start = new.start;
+        let last = new.last;
         let mut added = Vec::new();
         for old in &removed {
             if hold && old.exclusive == new.exclusive {
@@ -232,9 +234,11 @@ mod tests {
         let mut locks = FileLocks::default();
         let mut model = [[None::<bool>; 24]; 3];
         for tid in 0..3000 {
-            let (client, start) = (rng.below(3), rng.below(24));
+            let client = rng.below(3);
+            let start = rng.below(24);
             let new = lock(client, start, start + rng.below(24 - start), rng.below(3) == 0);
-            let (me, bytes) = (client as usize, start as usize..=new.last as usize);
+            let me = client as usize;
+            let bytes = start as usize..=new.last as usize;
             if rng.below(2) == 0 {
                 assert!(locks.unlock(FILE, new));
                 model[me][bytes].fill(None);

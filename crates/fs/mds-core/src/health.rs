@@ -56,11 +56,13 @@ impl State {
         let mut metrics = Vec::new();
         self.client_health(now, &mut metrics);
         self.request_health(now, &mut metrics);
-        let (stats, limits) = (self.store.stats(), &self.settings.store);
+        let stats = self.store.stats();
+        let limits = &self.settings.store;
         if stats.cache_bytes / 3 * 2 > limits.cache_bytes {
             let in_mib = |counted: u64| (counted / COUNTED_PERCENT * 100 + (1 << 19)) >> 20;
-            let (used, limit, caps) =
-                (in_mib(stats.cache_bytes), in_mib(limits.cache_bytes), self.caps.len());
+            let used = in_mib(stats.cache_bytes);
+            let limit = in_mib(limits.cache_bytes);
+            let caps = self.caps.len();
             let text = format!("MDS cache is too large ({used} MiB/{limit} MiB); clients hold {caps} caps");
             metrics.push(warning(CACHE_OVERSIZED, text));
         }
@@ -83,7 +85,8 @@ impl State {
             }
         }
         let late = oldest.into_iter().map(|(client, (since, ino, caps))| {
-            let (file, seconds) = (self.describe(ino), now.since(since).as_secs());
+            let file = self.describe(ino);
+            let seconds = now.since(since).as_secs();
             let waiters = self.claims.get(&ino).map_or(String::new(), |claims| {
                 format!(
                     "; {} requests wait, the first from {}",
@@ -140,21 +143,24 @@ impl State {
     }
 
     fn request_health(&self, now: Utime, metrics: &mut Vec<MdsHealthMetric>) {
-        let (limit, seconds) = (self.settings.complaint_time, self.settings.complaint_time.as_secs());
+        let limit = self.settings.complaint_time;
+        let seconds = self.settings.complaint_time.as_secs();
         // A wait for a file lock may last as long as its holder likes.
         let waiting =
             self.requests.waiting.values().filter(|r| !matches!(r.blocked, Some(Blocked::FileLock(..))));
         let mut slow = waiting.filter(|request| now.since(request.arrived) > limit);
         if let Some(oldest) = slow.next() {
-            let (count, op, client) =
-                (1 + slow.count(), oldest.message.op.name(), self.describe_client(oldest.client));
+            let count = 1 + slow.count();
+            let op = oldest.message.op.name();
+            let client = self.describe_client(oldest.client);
             let cause = self.cause(oldest.blocked);
             let text = format!(
                 "{count} slow requests are blocked > {seconds} secs; the oldest, {op} of {client}, is {cause}"
             );
             metrics.push(warning(SLOW_REQUEST, text));
             if oldest.blocked == Some(Blocked::Journal) {
-                let (segments, max) = (self.store.stats().segments, self.settings.store.max_segments);
+                let segments = self.store.stats().segments;
+                let max = self.settings.store.max_segments;
                 metrics.push(warning(TRIM, format!("Behind on trimming ({segments}/{max})")));
             }
         }
@@ -185,7 +191,9 @@ impl State {
     /// The output of `ops`.
     pub(crate) fn ops_json(&self) -> Value {
         let ops = self.requests.waiting.values().map(|request| {
-            let (id, op, path) = (format!("{}:{}", request.client, request.tid), request.message.op.name(), &request.message.path);
+            let id = format!("{}:{}", request.client, request.tid);
+            let op = request.message.op.name();
+            let path = &request.message.path;
             json!({
                 "description": format!("client_request({id} {op} #{}/{})", path.ino, path.path.escape_ascii()),
                 "initiated_at": request.arrived.to_string(),

@@ -14,7 +14,8 @@ impl State {
     /// The usage of a directory with a quota has changed.
     pub(crate) fn quota_usage_changed(&mut self, dir: Ino) {
         let Some(inode) = self.store.node(dir).map(|node| node.inode()) else { return };
-        let (quota, usage) = (inode.rare.quota, inode.rstat);
+        let quota = inode.rare.quota;
+        let usage = inode.rstat;
         let due = self.namespace.pushed_usage.get(&dir).is_none_or(|&(bytes, inodes)| {
             is_due(quota.max_bytes, bytes, usage.rbytes) || is_due(quota.max_files, inodes, usage.entries())
         });

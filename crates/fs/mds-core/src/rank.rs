@@ -54,7 +54,8 @@ impl Rank {
         now: Utime,
         out: &mut Vec<RankEffect>,
     ) -> Rank {
-        let (metadata_pool, data_pools) = (PoolId(mdsmap.metadata_pool), data_pools(&mdsmap));
+        let metadata_pool = PoolId(mdsmap.metadata_pool);
+        let data_pools = data_pools(&mdsmap);
         let last_snap =
             data_pools.iter().filter_map(|pool| osdmap.pool(*pool)).map(|pool| pool.snap_seq).max();
         let config = Config { metadata_pool, data_pools, limits: settings.store };
@@ -117,7 +118,8 @@ impl Rank {
 
     fn take_mdsmap(&mut self, map: Arc<MdsMap>) {
         let state = &mut self.state;
-        let (before, phase) = (state.phase, state_in(&map, self.global_id));
+        let before = state.phase;
+        let phase = state_in(&map, self.global_id);
         state.store.set_data_pools(data_pools(&map));
         state.waiters.wake_all(Blocked::MdsMap(Epoch(0))..=Blocked::MdsMap(map.epoch));
         state.mdsmap = map;
@@ -147,7 +149,8 @@ impl Rank {
     }
 
     fn tick(&mut self) {
-        let (now, state) = (self.state.now, &mut self.state);
+        let now = self.state.now;
+        let state = &mut self.state;
         if now < self.last_tick || now.since(self.last_tick) > STALL_TIME {
             state.sessions.restart_timeouts(now);
             state.caps.restart_timeouts(now);

@@ -293,7 +293,8 @@ impl State {
         let mut split_realms: Vec<Ino> = split.realms.into_iter().collect();
         let no_inodes = split.inodes.is_empty().then_some(&[][..]);
         for inodes in split.inodes.chunks(SPLIT_INODES).chain(no_inodes) {
-            let (split_inos, split_realms) = (inodes.to_vec(), std::mem::take(&mut split_realms));
+            let split_inos = inodes.to_vec();
+            let split_realms = std::mem::take(&mut split_realms);
             let op = SnapOp::Split;
             self.send(
                 client,

@@ -54,12 +54,16 @@ impl State {
         }
         self.bind(id);
         for cap in message.caps.iter().filter(|cap| !cap.ino.is_private()) {
-            let (wanted, held) = (cap.wanted & Caps::ANY, (cap.issued & Caps::ANY) | Caps::PIN);
+            let wanted = cap.wanted & Caps::ANY;
+            let held = (cap.issued & Caps::ANY) | Caps::PIN;
             self.caps.restore(cap.ino, client, Cap::reconnected(cap.cap_id, wanted, held));
             if self.may_be_outdated(client) {
                 // Before the client trusts its caps again. Without other bits, it takes no attributes.
                 let seq = self.caps.issue((cap.ino, client), Caps::PIN, 0, false, self.now).seq;
-                let (op, ino, cap_id, caps) = (CapOp::Revoke, cap.ino, cap.cap_id, Caps::PIN);
+                let op = CapOp::Revoke;
+                let ino = cap.ino;
+                let cap_id = cap.cap_id;
+                let caps = Caps::PIN;
                 self.send_now(client, &MClientCaps { op, ino, cap_id, seq, caps, ..MClientCaps::default() });
             }
             self.reconnect_locks(client, cap);
@@ -218,7 +222,8 @@ impl State {
     fn withdraw(&mut self, ino: Ino, client: ClientId) {
         if let Some(cap) = self.caps.get(ino, client) {
             // An export to no other rank makes the client forget it.
-            let (cap_id, peer) = (cap.id, CapPeer { mds: -1, ..CapPeer::default() });
+            let cap_id = cap.id;
+            let peer = CapPeer { mds: -1, ..CapPeer::default() };
             self.send_now(
                 client,
                 &MClientCaps { op: CapOp::Export, ino, cap_id, peer, ..MClientCaps::default() },

@@ -51,7 +51,8 @@ impl State {
     }
 
     pub(crate) fn start_request(&mut self, mut request: Request) {
-        let (client, tid) = (request.client, request.tid);
+        let client = request.client;
+        let tid = request.tid;
         let own = self.requests.index.get(&client);
         if own.is_some_and(|own| own.numbers.contains_key(&tid)) {
             return;
@@ -228,7 +229,8 @@ impl State {
 
     /// A safe reply without a trace.
     fn bare_reply(&self, request: &MClientRequest, error: Option<Errno>) -> MClientReply {
-        let (op, result) = (request.op.code(), error.map_or(0, Errno::negated));
+        let op = request.op.code();
+        let result = error.map_or(0, Errno::negated);
         MClientReply { op, result, mdsmap_epoch: self.mdsmap.epoch, safe: true, ..MClientReply::default() }
     }
 
@@ -265,7 +267,8 @@ impl State {
 
 /// Sends the replies to a request whose handler has ended.
 fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
-    let (client, tid) = (request.client, request.tid);
+    let client = request.client;
+    let tid = request.tid;
     cx.state.counters.replies += 1;
     if cx.footprint.has_committed {
         cx.state.record_changes(client, &cx.footprint);
@@ -281,7 +284,8 @@ fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
     cx.fill_trace(reply, &mut message);
     let created = cx.footprint.created.map(|(ino, _)| cx.state.created_extra(request, ino));
     message.extra = created.unwrap_or_else(|| reply.extra.clone());
-    let (state, footprint) = (&mut *cx.state, &cx.footprint);
+    let state = &mut *cx.state;
+    let footprint = &cx.footprint;
     if !footprint.has_committed {
         return state.send_after(footprint.needed, client, &message, tid);
     }

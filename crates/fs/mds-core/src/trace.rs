@@ -113,7 +113,8 @@ impl Context<'_> {
     }
 
     pub fn begin_listing(&self, dir: Ino, snap: SnapId) -> ListedDir {
-        let (realm, new_caps) = (self.state.store.realm_of(dir), self.state.caps_allowance(self.client));
+        let realm = self.state.store.realm_of(dir);
+        let new_caps = self.state.caps_allowance(self.client);
         ListedDir { dir, snap, realm, new_caps, gives_leases: self.is_lease_useful(dir, snap) }
     }
 
@@ -135,7 +136,8 @@ impl Context<'_> {
     /// Puts the trace of a handler's reply into the message.
     pub fn fill_trace(&mut self, reply: &Reply, message: &mut MClientReply) {
         let Some(subject) = reply.target.or(reply.dentry.as_ref().map(|(dir, _)| *dir)) else { return };
-        let (snap, realm) = (reply.snap, self.state.store.realm_of(subject));
+        let snap = reply.snap;
+        let realm = self.state.store.realm_of(subject);
         let mut trace = Trace::default();
         if let Some((dir, name)) = &reply.dentry {
             self.show(Subject::name(*dir, name));

@@ -48,7 +48,9 @@ impl<'a> BlobWriter<'a> {
 
     pub fn base(&mut self, ino: Ino) {
         let node = self.cache.cached(ino);
-        let (first, record, state) = (node.first, node.record.clone(), FullBitState::DIRTY);
+        let first = node.first;
+        let record = node.record.clone();
+        let state = FullBitState::DIRTY;
         self.blob.roots.push(FullBit { first, last: SnapId::HEAD, record, state, ..FullBit::default() });
     }
 
@@ -65,9 +67,12 @@ impl<'a> BlobWriter<'a> {
     fn add(&mut self, lump: usize, dir: Ino, key: &Key) {
         let dentry = self.cache.dentry(dir, key).expect("a changed name is cached");
         let lump = &mut self.blob.lumps[lump].1;
-        let (first, last, alternate_name) = (dentry.first, dentry.last, dentry.alternate_name());
-        let (name, version, dirty) =
-            (Bytes::copy_from_slice(&key.name), lump.fnode.version, dentry.dirty == self.seq);
+        let first = dentry.first;
+        let last = dentry.last;
+        let alternate_name = dentry.alternate_name();
+        let name = Bytes::copy_from_slice(&key.name);
+        let version = lump.fnode.version;
+        let dirty = dentry.dirty == self.seq;
         match dentry.link {
             Link::Primary(ino, _) => {
                 let node = self.cache.embedded_mut(ino, last).expect("a primary name has its inode");
@@ -78,7 +83,8 @@ impl<'a> BlobWriter<'a> {
                 if node.dirty_backtrace == self.seq {
                     state |= FullBitState::DIRTY_PARENT | FullBitState::DIRTY_POOL;
                 }
-                let (record, version) = (node.record.clone(), node.inode().version);
+                let record = node.record.clone();
+                let version = node.inode().version;
                 // Most lumps have one, and a vector's least size is four.
                 if lump.full.is_empty() {
                     lump.full.reserve_exact(1);

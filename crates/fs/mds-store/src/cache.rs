@@ -242,7 +242,8 @@ impl Cache {
 
     /// Adds an inode that is not cached, with its primary name; a base inode has the directory [`Ino::NONE`].
     pub fn insert(&mut self, dir: Ino, key: &Key, first: SnapId, record: InodeRecord, alternate_name: &[u8]) {
-        let (ino, file_type) = (record.inode.ino, record.inode.mode.file_type());
+        let ino = record.inode.ino;
+        let file_type = record.inode.mode.file_type();
         if dir != Ino::NONE {
             self.set_name(dir, key, first, Link::Primary(ino, file_type), alternate_name);
         }
@@ -388,7 +389,8 @@ impl Cache {
     /// Notes a change of a fragment's header.
     pub fn dirty_fragment(&mut self, dir: Ino, hash: u32, seq: Seq) -> &mut Fragment {
         let fragment = self.fragment_mut(dir, hash);
-        let (at, since) = (DirFrag { ino: dir, frag: fragment.frag }, fragment.since);
+        let at = DirFrag { ino: dir, frag: fragment.frag };
+        let since = fragment.since;
         if since.is_none_or(|since| seq < since) {
             since.map(|since| self.dirty_fragments.remove(&(since, at)));
             self.dirty_fragments.insert((seq, at));
@@ -427,7 +429,8 @@ impl Cache {
     /// `stored`.
     pub fn take_unwritten(&mut self, at: DirFrag) -> BTreeSet<Key> {
         let fragment = self.fragment_mut(at.ino, at.frag.first());
-        let (since, keys) = (fragment.since.take(), std::mem::take(&mut fragment.unwritten));
+        let since = fragment.since.take();
+        let keys = std::mem::take(&mut fragment.unwritten);
         since.map(|since| self.dirty_fragments.remove(&(since, at)));
         keys
     }

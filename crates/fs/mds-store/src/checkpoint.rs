@@ -157,7 +157,10 @@ impl Store {
         self.checkpoint.names += unwritten.len();
         let mut unwritten = unwritten.into_iter().peekable();
         loop {
-            let (mut keys, mut set, mut removed, mut bytes) = (Vec::new(), Pairs::new(), BTreeSet::new(), 0);
+            let mut keys = Vec::new();
+            let mut set = Pairs::new();
+            let mut removed = BTreeSet::new();
+            let mut bytes = 0;
             while let Some(key) = unwritten.next_if(|_| bytes < WRITE_BYTES) {
                 let stored_key = Bytes::from(dentry_key(&key.name, key.last));
                 bytes += stored_key.len();
@@ -170,7 +173,8 @@ impl Store {
                 }
                 keys.push(key);
             }
-            let (mut op, header) = (Op::write().create(false), unwritten.peek().is_none());
+            let mut op = Op::write().create(false);
+            let header = unwritten.peek().is_none();
             if header {
                 op = op.omap_set_header(encoded(&self.cache.fragment_mut(at.ino, at.frag.first()).fnode));
             }
@@ -209,7 +213,8 @@ impl Store {
         node.unstored = false;
         let queued = (node.dirty_backtrace, ino);
         self.cache.dirty_backtraces.remove(&queued);
-        let (pool, inode) = (self.backtrace_pool(ino), self.cache.cached(ino).inode());
+        let pool = self.backtrace_pool(ino);
+        let inode = self.cache.cached(ino).inode();
         let ancestors = self.cache.ancestors(ino).take(ANCESTORS_MAX).filter_map(|node| {
             let (dir, name) = node.parent()?;
             Some(Backpointer { dir, name: Bytes::copy_from_slice(name), version: node.inode().version })
@@ -249,7 +254,8 @@ impl Store {
     /// One operation, since stock's replay fails if a session is ahead of the table's version.
     pub(crate) fn save_sessions(&mut self) {
         let tables = &mut self.tables;
-        let (mut set, mut removed) = (Pairs::new(), BTreeSet::new());
+        let mut set = Pairs::new();
+        let mut removed = BTreeSet::new();
         for client in std::mem::take(&mut tables.dirty_sessions) {
             match tables.sessions.get(&client) {
                 Some(session) => _ = set.insert(client.to_string().into(), encoded(&session.record)),

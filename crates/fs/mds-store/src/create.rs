@@ -70,7 +70,8 @@ impl Store {
     }
 
     fn create_directories(&mut self) {
-        let (now, first_event) = (self.now, Seq::NONE.next());
+        let now = self.now;
+        let first_event = Seq::NONE.next();
         let mut root = directory(Ino::ROOT, 0o755, now);
         root.inode.layout = Arc::new(Layout::in_pool(self.default_pool()));
         self.cache.insert_base(root);

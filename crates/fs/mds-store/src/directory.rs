@@ -91,7 +91,8 @@ impl Dentry {
     pub fn entry(&self) -> Option<Entry> {
         let (Link::Primary(ino, file_type) | Link::Remote(ino, file_type)) = self.link else { return None };
         let remote = matches!(self.link, Link::Remote(..));
-        let (first, slot) = (self.first, self.slot);
+        let first = self.first;
+        let slot = self.slot;
         Some(Entry { ino, remote, file_type, first, alternate_name: self.alternate_name(), slot })
     }
 }
@@ -191,8 +192,11 @@ impl Directory {
         match position(bucket, &key.name, key.last) {
             Ok(at) => (&mut bucket[at], false),
             Err(at) => {
-                let (name, last) = (key.name.clone(), key.last);
-                let (first, link, dirty) = (SnapId(0), Link::Null, Seq::NONE);
+                let name = key.name.clone();
+                let last = key.last;
+                let first = SnapId(0);
+                let link = Link::Null;
+                let dirty = Seq::NONE;
                 // Nearly every hash has one name.
                 bucket.reserve_exact(1);
                 bucket.insert(

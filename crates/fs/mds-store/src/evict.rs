@@ -41,7 +41,8 @@ impl Cache {
             self.evict_names(ino, used_before);
             let node = self.cached(ino);
             if node.journaled < journaled_before && self.may_evict(node, used_before) {
-                let (dir, key) = (node.parent, node.key(SnapId::HEAD));
+                let dir = node.parent;
+                let key = node.key(SnapId::HEAD);
                 self.remove(ino, SnapId::HEAD);
                 self.evict_name(dir, &key);
             }

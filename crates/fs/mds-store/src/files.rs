@@ -20,7 +20,9 @@ const WINDOW: usize = 16;
 
 impl Job {
     pub fn new(kind: JobKind, ino: Ino, layout: Layout, objects: Range<u64>) -> Job {
-        let (snap_context, after, others) = (SnapContext::default(), Seq::NONE, Vec::new());
+        let snap_context = SnapContext::default();
+        let after = Seq::NONE;
+        let others = Vec::new();
         Job {
             kind,
             ino,
@@ -78,7 +80,8 @@ impl Store {
             return;
         }
         let inode = self.cache.cached(ino).inode();
-        let (layout, size) = ((*inode.layout).clone(), inode.truncate_size);
+        let layout = (*inode.layout).clone();
+        let size = inode.truncate_size;
         let first = size / layout.period() * u64::from(layout.stripe_count);
         let objects = first..layout.object_count(inode.rare.truncate_from);
         let job = Job::new(JobKind::Cut { truncate_seq: inode.truncate_seq, size }, ino, layout, objects);

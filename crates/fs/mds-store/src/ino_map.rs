@@ -257,8 +257,10 @@ mod tests {
 
     #[test]
     fn it_behaves_as_an_ordered_map() {
-        let (mut map, mut model) = (InoMap::default(), BTreeMap::new());
-        let (mut rng, mut last_slot) = (rng::Rng::new(1), Slot::default());
+        let mut map = InoMap::default();
+        let mut model = BTreeMap::new();
+        let mut rng = rng::Rng::new(1);
+        let mut last_slot = Slot::default();
         for step in 0..20_000 {
             let near = rng.below(200);
             let ino = Ino(*rng.pick(&[near, u64::MAX - near, near << 32]));

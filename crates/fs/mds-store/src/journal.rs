@@ -33,7 +33,8 @@ impl Store {
 
     /// True while changes come faster than they can be stored. [`Output::Uncongested`] follows.
     pub fn is_congested(&self) -> bool {
-        let (log, limits) = (&self.journal.log, &self.config.limits);
+        let log = &self.journal.log;
+        let limits = &self.config.limits;
         self.journal.segments.len() > limits.max_segments.saturating_mul(2)
             || log.write_pos - log.safe_pos > UNDURABLE_BYTES_MAX
             || self.checkpoint.boundary.is_some() && self.dirty_bytes() > limits.cache_bytes / 4 * 3
@@ -140,7 +141,8 @@ impl Store {
     }
 
     pub(crate) fn submit(&mut self, event: &Event) -> Seq {
-        let (seq, journal) = (self.io.last.next(), &mut self.journal);
+        let seq = self.io.last.next();
+        let journal = &mut self.journal;
         self.io.last = seq;
         journal.log.append(event);
         journal.undurable.push_back((journal.log.write_pos, seq));

@@ -37,7 +37,8 @@ impl Store {
     /// True when a lookup should load a whole fragment: if that evicts nothing, or costs about as much as the
     /// reads for absent names so far. Afterwards those need none.
     pub(crate) fn is_worth_loading(&self, at: DirFrag) -> bool {
-        let (bytes, limit) = (self.expected_bytes(at), self.config.limits.cache_bytes);
+        let bytes = self.expected_bytes(at);
+        let limit = self.config.limits.cache_bytes;
         let misses = self.cache.fragment(at).map_or(0, |fragment| fragment.misses);
         let expected = self.loads.expected_bytes.values().fold(bytes, |sum, n| sum.saturating_add(*n));
         self.cache_bytes().saturating_add(expected) < limit / 8 * 7
@@ -191,7 +192,8 @@ impl Store {
             Some(Dentry { first, linkage: Linkage::Primary(record), alternate_name })
                 if record.inode.ino != Ino::NONE && self.cache.embedded(record.inode.ino, last).is_none() =>
             {
-                let (ino, truncating) = (record.inode.ino, record.inode.rare.truncate_pending > 0);
+                let ino = record.inode.ino;
+                let truncating = record.inode.rare.truncate_pending > 0;
                 self.cache.insert(dir, &key, first, record, &alternate_name);
                 // Only a reset of the journal leaves a truncation that no event has.
                 if truncating && last == SnapId::HEAD {

@@ -104,7 +104,8 @@ impl Log {
     /// Sets where the last whole entry ends.
     pub fn set_end(&mut self, end: u64) -> Result<(), Failure> {
         if end < self.header.write_pos {
-            let (name, object) = (self.name(), self.ino.object(end / self.object_size()));
+            let name = self.name();
+            let object = self.ino.object(end / self.object_size());
             let write_pos = self.header.write_pos;
             return Err(Failure::Damaged(format!(
                 "{name} ends at {end} in {object}, its header says {write_pos}"
@@ -158,7 +159,9 @@ impl Log {
         }
         if self.header_wanted && !self.writing_header && self.expire.1 <= self.safe_pos {
             (self.header_wanted, self.writing_header) = (false, true);
-            let (trimmed_pos, expire_pos, write_pos) = (self.trimmed_pos, self.expire.0, self.safe_pos);
+            let trimmed_pos = self.trimmed_pos;
+            let expire_pos = self.expire.0;
+            let write_pos = self.safe_pos;
             let header = JournalHeader {
                 trimmed_pos,
                 expire_pos,
@@ -181,7 +184,8 @@ impl Log {
             self.sending = std::mem::replace(&mut self.appended, Encoder::new(Features::ALL)).finish();
         }
         self.writing = true;
-        let (index, offset) = (self.safe_pos / self.object_size(), self.safe_pos % self.object_size());
+        let index = self.safe_pos / self.object_size();
+        let offset = self.safe_pos % self.object_size();
         let remaining = self.object_size() - offset;
         let len = remaining.min(self.sending.len() as u64);
         if len == remaining && self.cleared <= index {
@@ -197,7 +201,8 @@ impl Log {
     }
 
     fn send(&self, io: &mut Io, write: LogWrite, index: u64, op: Op) {
-        let (purpose, op_request) = (Purpose::LogWrite(self.id, write), request(self.object(index), op));
+        let purpose = Purpose::LogWrite(self.id, write);
+        let op_request = request(self.object(index), op);
         match self.id {
             LogId::Journal => io.send(purpose, op_request),
             // An inode's objects may go only when its unlink cannot be undone.
@@ -238,7 +243,8 @@ impl Reader {
     pub fn request(&mut self, log: &Log, io: &mut Io, limit: u64) {
         let from = self.pos + self.buffer.len() as u64;
         if self.requested.is_none() && from < limit {
-            let (index, offset) = (from / log.object_size(), from % log.object_size());
+            let index = from / log.object_size();
+            let offset = from % log.object_size();
             let len = (log.object_size() - offset).min(limit - from);
             self.requested = Some(len);
             io.send(Purpose::LogRead(log.id), request(log.object(index), Op::read().read_at(offset, len)));
@@ -256,7 +262,8 @@ impl Reader {
     pub fn next(&mut self) -> Result<Option<(u64, Bytes)>, DencError> {
         let mut d = Decoder::new(&self.buffer);
         let Some(entry) = read_entry(&mut d, self.pos)? else { return Ok(None) };
-        let (pos, len) = (self.pos, d.position());
+        let pos = self.pos;
+        let len = d.position();
         self.buffer = self.buffer.slice(len..);
         self.pos += len as u64;
         Ok(Some((pos, entry)))

@@ -157,7 +157,8 @@ impl Node {
     /// What `snap` sees of this inode, whose own version ends at `last`.
     #[inline]
     pub(crate) fn version(&self, snap: SnapId, last: SnapId) -> Version<'_> {
-        let (record, symlink) = (&self.record, self.symlink());
+        let record = &self.record;
+        let symlink = self.symlink();
         match self.old_inode(snap) {
             Some((last, OldInode { first, inode, xattrs })) => {
                 Version { inode, xattrs, symlink, record, first: *first, last }

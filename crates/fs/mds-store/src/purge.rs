@@ -55,8 +55,8 @@ impl Store {
 
     fn purge_item(&self, ino: Ino, action: PurgeAction) -> PurgeItem {
         let node = self.cache.cached(ino);
-        let (inode, item) =
-            (node.inode(), PurgeItem { action, ino, stamp: self.now, ..PurgeItem::default() });
+        let inode = node.inode();
+        let item = PurgeItem { action, ino, stamp: self.now, ..PurgeItem::default() };
         if inode.mode.is_dir() {
             return PurgeItem { frag_tree: node.frag_tree().clone(), ..item };
         }
@@ -95,7 +95,9 @@ impl Store {
         for ino in
             delegated.iter().flat_map(|(start, len)| start..start.saturating_add(len)).take(DELEGATED_MAX)
         {
-            let (action, size, layout) = (PurgeAction::PurgeFile, layout.period(), layout.clone());
+            let action = PurgeAction::PurgeFile;
+            let size = layout.period();
+            let layout = layout.clone();
             if self.cache.node(Ino(ino)).is_none() {
                 self.purge.log.append(&PurgeItem {
                     action,
@@ -166,7 +168,8 @@ impl Store {
     fn start_purge(&mut self, pos: u64, item: PurgeItem) {
         let PurgeItem { action, ino, size, layout, old_pools, mut snap_context, frag_tree, .. } =
             item.clone();
-        let (mut objects, mut others) = (0..layout.object_count(size), Vec::new());
+        let mut objects = 0..layout.object_count(size);
+        let mut others = Vec::new();
         match action {
             PurgeAction::PurgeFile => {
                 // The backtrace is in the default namespace, whatever the layout says.

@@ -63,7 +63,8 @@ impl Store {
             {
                 Some(dentry) if dentry.link == Link::Damaged => return Err(Miss::Damaged),
                 Some(dentry) => {
-                    let (entry, used) = (dentry.entry(), dentry.used);
+                    let entry = dentry.entry();
+                    let used = dentry.used;
                     if dentry.last != SnapId::HEAD || !matches!(dentry.link, Link::Primary(..)) {
                         let used = self.cache.stamp(used);
                         self.cache

@@ -118,8 +118,8 @@ impl Store {
         seq: Seq,
         unlinked: &mut Vec<(Ino, SnapId)>,
     ) -> Result<(), Failure> {
-        let (dir, damaged) =
-            (at.ino, |what: &str| Failure::Damaged(format!("event {} of the journal {what}", seq.0)));
+        let dir = at.ino;
+        let damaged = |what: &str| Failure::Damaged(format!("event {} of the journal {what}", seq.0));
         let node = match self.cache.nodes.get_mut(dir) {
             Some(node) if node.inode().mode.is_dir() => node,
             None if dir.is_private() && !dir.is_stray_dir() => return Err(several_ranks()),
@@ -154,8 +154,9 @@ impl Store {
             key.ok_or_else(|| damaged(&format!("has a name that does not belong into {}", at.object())))
         };
         for bit in lump.full {
-            let (key, ino, dirty) =
-                (key(&bit.name, bit.last)?, bit.record.inode.ino, bit.state.contains(FullBitState::DIRTY));
+            let key = key(&bit.name, bit.last)?;
+            let ino = bit.record.inode.ino;
+            let dirty = bit.state.contains(FullBitState::DIRTY);
             let moves = self.cache.embedded(ino, key.last).is_some_and(|node| node.parent != dir);
             if ino == Ino::NONE || ino.is_base() || moves && self.is_ancestor(ino, dir) {
                 return Err(damaged(&format!("puts the inode {ino} into {dir}")));
@@ -170,7 +171,8 @@ impl Store {
             if bit.last != SnapId::HEAD {
                 self.replay.left_behind.insert(bit.ino, (bit.first, bit.last));
             }
-            let (key, link) = (key(&bit.name, bit.last)?, Link::Remote(bit.ino, bit.file_type));
+            let key = key(&bit.name, bit.last)?;
+            let link = Link::Remote(bit.ino, bit.file_type);
             let before = self.cache.set_name(dir, &key, bit.first, link, &bit.alternate_name);
             self.name_replayed(dir, &key, before, bit.dirty.then_some(seq), unlinked);
         }
@@ -201,13 +203,15 @@ impl Store {
     /// Puts an inode into a name, and returns the name's former link.
     fn replay_inode(&mut self, dir: Ino, key: &Key, bit: FullBit, seq: Seq) -> Link {
         let FullBit { first, last, record, state, alternate_name, .. } = bit;
-        let (ino, cache) = (record.inode.ino, &mut self.cache);
+        let ino = record.inode.ino;
+        let cache = &mut self.cache;
         let link = Link::Primary(ino, record.inode.mode.file_type());
         let before = cache.set_name(dir, key, first, link, &alternate_name);
         let key = &cache.dentry(dir, key).map_or_else(|| key.clone(), |dentry| dentry.key(key.hash));
         match cache.embedded_mut(ino, last) {
             Some(node) => {
-                let (old_dir, old_key) = (node.parent, node.key(last));
+                let old_dir = node.parent;
+                let old_key = node.key(last);
                 (node.record, node.parent, node.name, node.hash) = (record, dir, key.name.clone(), key.hash);
                 node.set_first(first);
                 let left = cache.dentry(old_dir, &old_key).filter(|_| (old_dir, &old_key) != (dir, key));
@@ -231,11 +235,13 @@ impl Store {
 
     /// A follower forgets the segments that the active daemon has stored, and what was dirty only in them.
     pub(crate) fn follow_expiry(&mut self) {
-        let (segments, expire_pos) = (&mut self.journal.segments, self.journal.log.header.expire_pos);
+        let segments = &mut self.journal.segments;
+        let expire_pos = self.journal.log.header.expire_pos;
         let expired = segments.partition_point(|segment| segment.pos <= expire_pos).saturating_sub(1);
         segments.drain(..expired);
         let Some(boundary) = segments.front().map(|segment| segment.seq) else { return };
-        let (cache, stored) = (&mut self.cache, Seq(boundary.0 - 1));
+        let cache = &mut self.cache;
+        let stored = Seq(boundary.0 - 1);
         while let Some(&(_, at)) = cache.dirty_fragments.first().filter(|(since, _)| *since < boundary) {
             let keys = cache.take_unwritten(at);
             cache.names_stored(at.ino, &keys, stored);

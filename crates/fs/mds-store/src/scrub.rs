@@ -52,7 +52,8 @@ fn same_sums(stored: (&FragStat, &NestStat), sums: (&FragStat, &NestStat)) -> bo
 
 /// Gives stored statistics these counts. Versions and later times stay.
 fn set_sums((fragstat, rstat): (&mut FragStat, &mut NestStat), sums: (&FragStat, &NestStat)) {
-    let (fragstat_before, rstat_before) = (*fragstat, *rstat);
+    let fragstat_before = *fragstat;
+    let rstat_before = *rstat;
     fragstat.add_delta(sums.0, &fragstat_before);
     rstat.add_delta(sums.1, &rstat_before);
 }
@@ -159,7 +160,8 @@ impl Store {
                 walk.stack.pop();
                 continue;
             }
-            let (at, loaded) = (self.cache.leaf(dir, hash), self.load_fragment(dir, hash));
+            let at = self.cache.leaf(dir, hash);
+            let loaded = self.load_fragment(dir, hash);
             if let Err(Miss::Wait(_)) = loaded {
                 return;
             }
@@ -237,8 +239,8 @@ impl Store {
     fn check_directory(&mut self, dir: Ino, repair: bool) {
         let node = self.cache.cached(dir);
         let rsnaps = node.realm().map_or(0, |realm| realm.snaps.len() as i64);
-        let (mut fragstat, mut rstat) =
-            (FragStat::default(), NestStat { rsubdirs: 1, rsnaps, ..NestStat::default() });
+        let mut fragstat = FragStat::default();
+        let mut rstat = NestStat { rsubdirs: 1, rsnaps, ..NestStat::default() };
         for frag in node.frag_tree().leaves() {
             let Some(fragment) = self.cache.fragment(DirFrag { ino: dir, frag }) else { return };
             fragstat.add_delta(&fragment.fnode.accounted_fragstat, &FragStat::default());

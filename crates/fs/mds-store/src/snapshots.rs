@@ -85,7 +85,9 @@ impl Store {
     /// The last change of an inode's realms, and their snapshots.
     fn realm_snaps(&self, ino: Ino) -> (SnapId, BTreeSet<SnapId>) {
         let live = &self.snap_table().snaps;
-        let (mut seq, mut since, mut snaps) = (SnapId(0), SnapId(0), BTreeSet::new());
+        let mut seq = SnapId(0);
+        let mut since = SnapId(0);
+        let mut snaps = BTreeSet::new();
         for realm in self.cache.ancestors(ino).filter_map(|node| node.realm()) {
             seq = seq.max(realm.seq);
             snaps.extend(realm.snaps.range(since..).map(|(id, _)| *id));
@@ -197,7 +199,9 @@ impl Store {
     /// Drops the old versions in a fragment's cached names that no snapshot sees any more. That needs no
     /// event: after a crash they are dropped again.
     pub(crate) fn drop_stale_versions(&mut self, at: DirFrag) {
-        let (mut of_dir, mut old_names, mut stale) = (None, 0, Vec::new());
+        let mut of_dir = None;
+        let mut old_names = 0;
+        let mut stale = Vec::new();
         for (hash, dentry) in self.cache.names(at.ino, at.frag) {
             if dentry.last != SnapId::HEAD && dentry.link != Link::Null {
                 let snaps = of_dir.get_or_insert_with(|| self.realm_snaps(at.ino).1);
@@ -209,8 +213,8 @@ impl Store {
             } else if let Link::Primary(ino, _) = dentry.link
                 && self.cache.cached(ino).has_old_versions()
             {
-                let (snaps, versions) =
-                    (self.realm_snaps(ino).1, &self.cache.cached(ino).record.rare.old_inodes);
+                let snaps = self.realm_snaps(ino).1;
+                let versions = &self.cache.cached(ino).record.rare.old_inodes;
                 if versions.iter().any(|(last, old)| !any_in(&snaps, old.first, *last)) {
                     stale.push((dentry.key(hash), dentry.link));
                 }
@@ -255,7 +259,9 @@ impl Txn<'_> {
     /// Renames a snapshot in the table, from the commit on.
     pub fn rename_snapshot(&mut self, id: SnapId, name: &[u8]) {
         if let Some(info) = self.snap_table().snaps.get(&id) {
-            let (ino, stamp, name) = (info.ino, info.stamp, Bytes::copy_from_slice(name));
+            let ino = info.ino;
+            let stamp = info.stamp;
+            let name = Bytes::copy_from_slice(name);
             self.prepare(&SnapMutation::Update { ino, id, name, stamp });
         }
     }
@@ -327,11 +333,15 @@ impl Txn<'_> {
     /// get a copy in an old name.
     fn copy_into_name(&mut self, ino: Ino, last: SnapId, follows: SnapId) {
         let Some(node) = self.cache.embedded(ino, last) else { return };
-        let (dir, key, after) = (node.parent, node.key(last), SnapId(follows.0.saturating_add(1)));
+        let dir = node.parent;
+        let key = node.key(last);
+        let after = SnapId(follows.0.saturating_add(1));
         let Some(dentry) = self.cache.dentry(dir, &key).filter(|dentry| dentry.first <= follows) else {
             return;
         };
-        let (first, link, alternate_name) = (dentry.first, dentry.link, dentry.alternate_name());
+        let first = dentry.first;
+        let link = dentry.link;
+        let alternate_name = dentry.alternate_name();
         let copy = any_in(&self.realm_snaps(dir).1, first, follows)
             .then(|| InodeRecord { inode: frozen(node.inode()), ..node.record.clone() });
         self.store.cache.set_name(dir, &key, after, link, &alternate_name);
@@ -352,7 +362,8 @@ impl Txn<'_> {
             return;
         };
         let (Link::Primary(ino, file_type) | Link::Remote(ino, file_type)) = dentry.link else { return };
-        let (first, alternate_name) = (dentry.first, dentry.alternate_name());
+        let first = dentry.first;
+        let alternate_name = dentry.alternate_name();
         if any_in(&self.realm_snaps(dir).1, first, follows) {
             let old = Key { last: follows, ..key.clone() };
             self.store.cache.set_name(dir, &old, first, Link::Remote(ino, file_type), &alternate_name);

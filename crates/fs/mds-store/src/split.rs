@@ -66,7 +66,8 @@ impl Store {
 
     /// What a fragment's cached names add up to. The times are not set.
     pub(crate) fn sums(&self, dir: Ino, frag: Frag) -> (FragStat, NestStat) {
-        let (mut fragstat, mut rstat) = (FragStat::default(), NestStat::default());
+        let mut fragstat = FragStat::default();
+        let mut rstat = NestStat::default();
         for (_, dentry) in self.cache.names(dir, frag).filter(|(_, dentry)| dentry.last == SnapId::HEAD) {
             match dentry.link {
                 Link::Primary(_, FileType::Dir) | Link::Remote(_, FileType::Dir) => fragstat.subdirs += 1,
@@ -88,7 +89,8 @@ impl Store {
         if names.iter().any(|(_, link)| *link == Link::Damaged) {
             return;
         }
-        let (now, bits) = (self.now, SPLIT_BITS as i32);
+        let now = self.now;
+        let bits = SPLIT_BITS as i32;
         let mut txn = self.begin("split", now);
         txn.settle(at);
         txn.headers.remove(&at);
@@ -118,7 +120,8 @@ impl Store {
         }
         let rollback = denc::to_bytes(&FragmentRollback { fnode: old }, Features::ALL);
         txn.commit_as(&mut |blob| {
-            let (old_frags, rollback) = (vec![at.frag], rollback.clone());
+            let old_frags = vec![at.frag];
+            let rollback = rollback.clone();
             Event::Fragment(event::Fragment {
                 old_frags,
                 rollback,
@@ -171,7 +174,8 @@ impl Store {
 
     pub(crate) fn replay_fragment(&mut self, event: event::Fragment, seq: Seq) -> Result<(), Failure> {
         let event::Fragment { op, ino, base, bits, blob, old_frags, rollback, .. } = event;
-        let (at, segment) = (DirFrag { ino, frag: base }, self.segment());
+        let at = DirFrag { ino, frag: base };
+        let segment = self.segment();
         let cached = self.cache.node(ino).is_some();
         match op {
             FragmentOp::Prepare => {

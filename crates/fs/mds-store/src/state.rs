@@ -350,7 +350,8 @@ impl Store {
     }
 
     fn add_damage(&mut self, kind: DamageKind, at: DirFrag, name: &[u8], errno: Option<Errno>) {
-        let (DirFrag { ino, frag }, mut path) = (at, self.cache.path(at.ino));
+        let DirFrag { ino, frag } = at;
+        let mut path = self.cache.path(at.ino);
         if !name.is_empty() || ino == Ino::ROOT {
             path.extend(b"/".iter().chain(name));
         }

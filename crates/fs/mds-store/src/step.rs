@@ -40,8 +40,8 @@ impl Store {
         answer: Result<Answer, Errno>,
     ) -> Result<(), Failure> {
         let refused = |errno| Failure::Io { object: object.escape_ascii().to_string(), errno };
-        let (result, absent) =
-            (answer.as_ref().map(|_| ()).map_err(|e| *e), matches!(answer, Err(Errno::ENOENT)));
+        let result = answer.as_ref().map(|_| ()).map_err(|e| *e);
+        let absent = matches!(answer, Err(Errno::ENOENT));
         if result == Err(EBLOCKLISTED) {
             return Err(Failure::Fenced);
         }

@@ -51,7 +51,8 @@ pub(crate) struct Versions {
 
 /// The lowest `count` numbers of a set, without `except`.
 pub(crate) fn lowest(numbers: &IntervalSet, count: u64, except: Ino) -> IntervalSet {
-    let (mut taken, mut missing) = (IntervalSet::new(), count + u64::from(numbers.contains(except.0)));
+    let mut taken = IntervalSet::new();
+    let mut missing = count + u64::from(numbers.contains(except.0));
     for (start, len) in numbers.iter() {
         if missing == 0 {
             break;
@@ -168,7 +169,8 @@ impl Tables {
             return Ok(());
         }
         if event.version - 1 != table.version {
-            let (stored, next) = (table.version, event.version);
+            let stored = table.version;
+            let next = event.version;
             return Err(Failure::Damaged(format!(
                 "the table of snapshots has version {stored}, the journal goes on with {next}"
             )));

@@ -138,7 +138,8 @@ impl Rados {
 
     /// Carries out a request at once. A write that fails may have changed the object.
     pub fn execute(&mut self, request: Ask) -> Answer {
-        let (address, writes) = (address(&request.object), request.flags.has(OsdFlags::WRITE));
+        let address = address(&request.object);
+        let writes = request.flags.has(OsdFlags::WRITE);
         *(if writes { &mut self.writes } else { &mut self.reads }) += 1;
         if let Some(errno) = self.refusing.get(&address.0) {
             return Answer { result: errno.negated(), ..Answer::default() };
@@ -199,7 +200,8 @@ fn write(slot: &mut Option<StoredObject>, op: &OsdOp) -> Result<(), Errno> {
     match op.code {
         OpCode::CREATE => {}
         OpCode::WRITE => {
-            let (start, end) = (op.extent().offset as usize, op.extent().offset as usize + op.data.len());
+            let start = op.extent().offset as usize;
+            let end = op.extent().offset as usize + op.data.len();
             object.data.resize(end.max(object.data.len()), 0);
             object.data[start..end].copy_from_slice(&op.data);
         }

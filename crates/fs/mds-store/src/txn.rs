@@ -171,7 +171,8 @@ impl<'a> Txn<'a> {
             free.remove(ino);
         }
         let ino = preallocated.or(free.first().map(Ino)).expect("the table has numbers for centuries");
-        let (mut ino_steps, mut session_steps) = (0, 0);
+        let mut ino_steps = 0;
+        let mut session_steps = 0;
         if preallocated.is_some() {
             (blob.used_preallocated_ino, session_steps) = (ino, 1);
         } else {
@@ -200,7 +201,9 @@ impl<'a> Txn<'a> {
     /// Makes an inode under a name that does not exist.
     pub fn create(&mut self, dir: Ino, name: &[u8], new: NewInode) {
         let NewInode { mut inode, xattrs, symlink, alternate_name } = new;
-        let (ino, is_dir, default_pool) = (inode.ino, inode.mode.is_dir(), self.default_pool());
+        let ino = inode.ino;
+        let is_dir = inode.mode.is_dir();
+        let default_pool = self.default_pool();
         (inode.truncate_seq, inode.truncate_size) = (1, u64::MAX);
         (inode.rstat, inode.accounted_rstat) = (NestStat::default(), NestStat::default());
         if is_dir {
@@ -212,7 +215,8 @@ impl<'a> Txn<'a> {
         if !symlink.is_empty() {
             record.rare.symlink = Bytes::copy_from_slice(&symlink);
         }
-        let (key, first) = (self.key(dir, name), self.next_snap());
+        let key = self.key(dir, name);
+        let first = self.next_snap();
         self.count_name(dir, &key, record.inode.mode.file_type(), 1, &NestStat::default());
         self.store.cache.insert(dir, &key, first, record, &alternate_name);
         self.store.cache.cached_mut(ino).unstored = true;
@@ -248,7 +252,8 @@ impl<'a> Txn<'a> {
     pub fn reintegrate(&mut self, dir: Ino, name: &[u8]) {
         let entry = self.peek(dir, name, SnapId::HEAD).expect("the name exists");
         let stray = self.cache.cached(entry.ino);
-        let (stray_dir, stray_name) = (stray.parent, stray.name.clone());
+        let stray_dir = stray.parent;
+        let stray_name = stray.name.clone();
         // No time is earlier, so the directory keeps its own.
         let stamp = std::mem::replace(&mut self.stamp, Utime::ZERO);
         self.remove_name(dir, name);
@@ -323,7 +328,8 @@ impl<'a> Txn<'a> {
     }
 
     fn add_name(&mut self, dir: Ino, name: &[u8], link: Link, alternate_name: &[u8]) {
-        let (key, first) = (self.key(dir, name), self.next_snap());
+        let key = self.key(dir, name);
+        let first = self.next_snap();
         let (file_type, rstat) = match link {
             Link::Primary(ino, file_type) => {
                 let node = self.store.cache.cached_mut(ino);
@@ -356,8 +362,11 @@ impl<'a> Txn<'a> {
     /// Removes a stray with its name.
     pub(crate) fn destroy(&mut self, ino: Ino) {
         let node = self.cache.cached(ino);
-        let (dir, key, first) = (node.parent, node.key(SnapId::HEAD), self.next_snap());
-        let (file_type, rstat) = (node.inode().mode.file_type(), node.inode().accounted_rstat);
+        let dir = node.parent;
+        let key = node.key(SnapId::HEAD);
+        let first = self.next_snap();
+        let file_type = node.inode().mode.file_type();
+        let rstat = node.inode().accounted_rstat;
         self.count_name(dir, &key, file_type, -1, &rstat);
         self.store.cache.set_name(dir, &key, first, Link::Null, b"");
         self.store.cache.remove(ino, SnapId::HEAD);
@@ -395,7 +404,8 @@ impl<'a> Txn<'a> {
     /// a fragment is counted whole, whatever its `accounted` fields say.
     pub(crate) fn resync(&mut self, dir: Ino, hash: u32) -> DirFrag {
         let inode = self.cache.cached(dir).inode();
-        let (dirstat, rstat) = (inode.dirstat.version, inode.rstat.version);
+        let dirstat = inode.dirstat.version;
+        let rstat = inode.rstat.version;
         let fragment = self.store.cache.fragment_mut(dir, hash);
         let fnode = &mut fragment.fnode;
         if fnode.accounted_fragstat.version != dirstat {
@@ -428,12 +438,15 @@ impl<'a> Txn<'a> {
     /// Takes a changed inode's statistics into its fragment's header.
     fn account(&mut self, ino: Ino) {
         let node = self.store.cache.cached_mut(ino);
-        let (dir, hash, inode) = (node.parent, node.hash, &mut node.record.inode);
+        let dir = node.parent;
+        let hash = node.hash;
+        let inode = &mut node.record.inode;
         if !inode.mode.is_dir() {
             (inode.rstat.rbytes, inode.rstat.rfiles) = (inode.size as i64, 1);
         }
         inode.rstat.rctime = inode.rstat.rctime.max(inode.ctime);
-        let (current, accounted) = (inode.rstat, std::mem::replace(&mut inode.accounted_rstat, inode.rstat));
+        let current = inode.rstat;
+        let accounted = std::mem::replace(&mut inode.accounted_rstat, inode.rstat);
         if dir != Ino::NONE && current != accounted {
             let at = self.resync(dir, hash);
             let fragment = self.store.cache.fragment_mut(dir, hash);
@@ -448,7 +461,8 @@ impl<'a> Txn<'a> {
         self.finish_stats();
         let seq = self.io.last.next();
         let bases = self.mark_dirty(seq);
-        let (mut blob, segment) = (std::mem::take(&mut self.blob), self.segment());
+        let mut blob = std::mem::take(&mut self.blob);
+        let segment = self.segment();
         let context: Vec<_> = self.context.iter().map(|ino| self.cache.cached(*ino)).collect();
         let context: Vec<_> = context.into_iter().map(|node| (node.parent, node.key(SnapId::HEAD))).collect();
         let names = std::mem::take(&mut self.names);
@@ -467,7 +481,8 @@ impl<'a> Txn<'a> {
         context.iter().for_each(|(dir, key)| writer.name(*dir, key));
 
         self.store.tables.apply_blob(&blob);
-        let (truncations, table_tids) = (blob.truncate_start.clone(), blob.table_tids.clone());
+        let truncations = blob.truncate_start.clone();
+        let table_tids = blob.table_tids.clone();
         let event = match event {
             Some(event) => event(blob),
             None => {
@@ -500,10 +515,12 @@ impl<'a> Txn<'a> {
 
     /// Gives all that changed its new version, and marks it with the event. Returns the base inodes among it.
     fn mark_dirty(&mut self, seq: Seq) -> Vec<Ino> {
-        let (cache, mut bases) = (&mut self.store.cache, Vec::new());
+        let cache = &mut self.store.cache;
+        let mut bases = Vec::new();
         for (ino, pool_before) in std::mem::take(&mut self.inodes) {
             let node = cache.cached(ino);
-            let (dir, key) = (node.parent, node.key(SnapId::HEAD));
+            let dir = node.parent;
+            let key = node.key(SnapId::HEAD);
             let version = node.inode().version.wrapping_add(self.version_step);
             if dir == Ino::NONE {
                 cache.dirty_bases.insert(ino);

@@ -22,7 +22,8 @@ pub fn is_live(name: &str) -> bool {
 
 /// Takes the flags `--mds-*` out of the arguments.
 pub fn split_flags(args: Vec<String>) -> anyhow::Result<(Vec<String>, Flags)> {
-    let (mut rest, mut own) = (Vec::new(), Vec::new());
+    let mut rest = Vec::new();
+    let mut own = Vec::new();
     let mut args = args.into_iter().peekable();
     while let Some(arg) = args.next() {
         let (flag, value) = arg.split_once('=').map_or((&*arg, None), |(flag, value)| (flag, Some(value)));

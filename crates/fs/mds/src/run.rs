@@ -27,7 +27,8 @@ pub async fn serve(mut program: runtime::Daemon) -> anyhow::Result<()> {
     let mut shell = Shell::start(&process)?;
     let mut open = program.open()?;
     loop {
-        let (started, commands) = (Instant::now(), register_commands(&shell, &process));
+        let started = Instant::now();
+        let commands = register_commands(&shell, &process);
         let exit = event_loop(&shell, &mut open, &process).await;
         shell.close();
         drop(commands);
@@ -78,7 +79,8 @@ fn perf_counters(counters: &[Counter]) -> PerfCounters {
 
 /// The admin socket's commands: stock's common ones, and the daemon's, which go with the result.
 fn register_commands(shell: &Rc<Shell>, process: &Process) -> Vec<CommandGuard> {
-    let (weak, config) = (Rc::downgrade(shell), process.config.clone());
+    let weak = Rc::downgrade(shell);
+    let config = process.config.clone();
     let on_change: OnChange = Rc::new(move |names| {
         let mut refused = options::read(&config.borrow()).1;
         refused.retain(|(name, _)| names.iter().any(|changed| changed == name));

@@ -79,12 +79,14 @@ impl Shell {
     /// Listens, under a new nonce. The first [`Shell::tick`] looks for a monitor.
     pub fn start(process: &Process) -> anyhow::Result<Rc<Shell>> {
         let config = process.config.borrow().clone();
-        let (mons, (name, own)) = (monc::conf::monitors(&config)?, runtime::auth::load_own_key(&config)?);
+        let mons = monc::conf::monitors(&config)?;
+        let (name, own) = runtime::auth::load_own_key(&config)?;
         runtime::auth::check_modes(&config)?;
         let services = [EntityType::MON, EntityType::MGR, EntityType::OSD, EntityType::MDS];
         let tickets = TicketStore::new(name, own.key, &services).shared();
 
-        let (server_side, cluster_side) = (Rc::new(ServerSide::default()), Rc::new(ClusterSide::default()));
+        let server_side = Rc::new(ServerSide::default());
+        let cluster_side = Rc::new(ClusterSide::default());
         let unnamed = MessengerConfig::new(mds_name(RANK_NONE.into()), System::random_u64() as u32);
         let mut listening = MessengerConfig { throttle_bytes_max: HELD_BYTES_MAX, ..unnamed.clone() };
         listening.policies.insert(EntityType::CLIENT, Policy::stateful_server().with_throttle());
@@ -259,7 +261,8 @@ impl Shell {
             // No mount is behind it, so nothing need be kept when it breaks.
             connection.mark_disposable();
         }
-        let (to, tid) = (connection.clone(), msg.header.tid);
+        let to = connection.clone();
+        let tid = msg.header.tid;
         let send = move |reply: MCommandReply| to.send(Message::new(&reply, to.features()).with_tid(tid));
         if !peer_of(connection).is_some_and(|peer| peer.rights.is_allow_all()) {
             return send(command_reply(command::fail(Errno::EACCES, "permission denied")));

@@ -226,7 +226,8 @@ impl<R: Host, T: Transport> Connection<R, T> {
                     return Ok(Some(Poll::Ready(end)));
                 }
                 // Asked before the write: only then has `receive` made room in the buffer.
-                let (may_read, unsent) = (session.wants_input() && !is_congested, session.outbox.len());
+                let may_read = session.wants_input() && !is_congested;
+                let unsent = session.outbox.len();
                 let _ = poll_flush(&mut self.transport, cx, &mut session.outbox)?;
                 let has_read = may_read && poll_fill(&mut self.transport, cx, &mut self.input)?.is_ready();
                 if has_read || session.outbox.len() < unsent {

@@ -76,7 +76,8 @@ impl<R: Rados> Exports<R> {
             id: id.map_err(|e| ExportError::Image(name.to_owned(), e))?,
             name: name.to_owned(),
         };
-        let (export_key, image_key) = (key::export(iqn), key::image(&image));
+        let export_key = key::export(iqn);
+        let image_key = key::image(&image);
         let export = Export { iqn: iqn.clone(), image, serial: serial.to_owned(), logins: [].into() };
         loop {
             if let Some(old) = self.get(iqn).await? {

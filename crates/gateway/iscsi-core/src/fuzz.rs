@@ -29,7 +29,8 @@ fn stream(pdus: impl IntoIterator<Item = (Header, Bytes)>) -> Vec<u8> {
 /// A login in which every CHAP response is right. Panics if it succeeds without one.
 pub fn login(bytes: &[u8]) {
     let mut handshake = Handshake::new(Challenge::new(|| 7));
-    let (mut input, mut is_verified) = (BytesMut::from(bytes), false);
+    let mut input = BytesMut::from(bytes);
+    let mut is_verified = false;
     while let Ok(Frame::Whole(pdu)) = pdu::decode(&mut input, Digests::default(), MAX_TEXT) {
         let step = handshake.request(&pdu).and_then(|step| match step {
             Step::Verify(_) => handshake.authenticated(&sample_login()).map(|()| is_verified = true),

@@ -57,7 +57,8 @@ impl<R: Host> Gateway<R> {
     pub async fn start(pool: Pool<R>, portal: SocketAddr, addr: EntityAddr) -> Result<Rc<Self>, StartError> {
         let me = Instance { portal, client: pool.rados.global_id(), addr };
         let node = Rc::new(Node::new(Store { pool }, me));
-        let (pool, mailbox) = (&node.store.pool, peers::mailbox(&me));
+        let pool = &node.store.pool;
+        let mailbox = peers::mailbox(&me);
         pool.operate(mailbox.clone(), Op::write().create(false).with_flags(OsdFlags::FULL_TRY)).await?;
         let watched = pool.watch(mailbox, Duration::ZERO).await?;
         let gateway = Rc::new(Gateway {
@@ -184,9 +185,11 @@ impl<R: Host> Gateway<R> {
     }
 
     async fn reply(self: Rc<Self>, notify: u64, watch: AskId, payload: Bytes) {
-        let (rados, mut reply) = (self.node.rados(), DONE);
+        let rados = self.node.rados();
+        let mut reply = DONE;
         if let Some(iqn) = std::str::from_utf8(&payload).ok().and_then(|name| name.parse::<Iqn>().ok()) {
-            let (unit, result) = (self.units.get(&iqn), Slot::default());
+            let unit = self.units.get(&iqn);
+            let result = Slot::default();
             let giver = result.clone();
             rados.spawn(async move { giver.give(unit.refresh().await) });
             if within(rados.sleep(REPLY_TIMEOUT), result.take()).await != Some(Ok(())) {

@@ -207,7 +207,8 @@ impl Handshake {
         if self.pdus == 1 {
             self.stat_sn = header.get(field::EXP_STAT_SN);
         }
-        let (stage, next) = (header.flags() >> 2 & 3, header.flags() & 3);
+        let stage = header.flags() >> 2 & 3;
+        let next = header.flags() & 3;
         if header.opcode() != opcode::LOGIN {
             Err(Refusal::Protocol("a PDU before the login's end is no login request"))
         } else if self.pdus > MAX_PDUS {
@@ -255,7 +256,8 @@ impl Handshake {
                 let (Some(user), Some(response), Some(identity)) = (user, response, &self.identity) else {
                     return Err(Refusal::Authentication("CHAP_N or CHAP_R is missing or malformed"));
                 };
-                let (initiator, challenge) = (identity.initiator.clone(), self.challenge.clone());
+                let initiator = identity.initiator.clone();
+                let challenge = self.challenge.clone();
                 self.chap = Chap::AwaitLookup(self.their_challenge(pairs)?);
                 return Ok(Some(Proof { initiator, user: user.to_owned(), challenge, response }));
             }
@@ -266,7 +268,8 @@ impl Handshake {
     }
 
     fn their_challenge(&self, pairs: &[(&str, &str)]) -> Result<Option<Challenge>, Refusal> {
-        let (id, bytes) = (find(pairs, "CHAP_I"), find(pairs, "CHAP_C"));
+        let id = find(pairs, "CHAP_I");
+        let bytes = find(pairs, "CHAP_C");
         if id.is_none() && bytes.is_none() {
             return Ok(None);
         }
@@ -346,7 +349,8 @@ impl Handshake {
     }
 
     fn response(&mut self, flags: u8) -> Header {
-        let (cmd_sn, stat_sn) = (self.header.get(field::CMD_SN), self.stat_sn);
+        let cmd_sn = self.header.get(field::CMD_SN);
+        let stat_sn = self.stat_sn;
         self.stat_sn = stat_sn.wrapping_add(1);
         Header::new(opcode::LOGIN_RESPONSE, flags, self.header.tag())
             .with_bytes(8, &self.header.bytes::<6>(8))

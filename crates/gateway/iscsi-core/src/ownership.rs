@@ -103,7 +103,8 @@ impl<R: Host> Drop for Handle<R> {
         if self.handles.get() > 0 {
             return;
         }
-        let (units, unit) = (self.units.clone(), self.unit.clone());
+        let units = self.units.clone();
+        let unit = self.unit.clone();
         self.node.rados().spawn(async move {
             let _alone = unit.gate.enter_alone().await;
             unit.let_go(false).await;

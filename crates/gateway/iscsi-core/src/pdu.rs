@@ -323,7 +323,8 @@ mod tests {
             (0..3).for_each(|tag| outbox.push(Header::new(opcode::DATA_IN, 0, tag), data.clone(), BOTH));
             outbox
         };
-        let (mut outbox, mut written) = (filled(), Vec::new());
+        let mut outbox = filled();
+        let mut written = Vec::new();
         assert_eq!(outbox.chunks[1].as_ptr(), data.as_ptr());
         while !outbox.is_empty() {
             let mut slices = [IoSlice::new(&[]); 2];

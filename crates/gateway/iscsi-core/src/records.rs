@@ -193,7 +193,8 @@ impl Encode for Credentials {
 impl Decode for Credentials {
     const MIN_SIZE: usize = 8;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (user, secret) = (d.string()?, d.string()?);
+        let user = d.string()?;
+        let secret = d.string()?;
         Credentials::new(&user, &secret).map_err(|_| DencError::Invalid { what: "credentials", value: 0 })
     }
 }
@@ -235,7 +236,8 @@ impl Decode for Export {
         let (_, mut d) = d.open("iSCSI export", 1)?;
         let iqn = parsed(&mut d, "iSCSI name")?;
         let image = ImageRef { pool: PoolId(d.i64()?), namespace: d.get()?, id: d.get()?, name: d.get()? };
-        let (serial, logins): (String, Vec<Login>) = (d.get()?, d.get()?);
+        let serial: String = d.get()?;
+        let logins: Vec<Login> = d.get()?;
         let logins = logins.into_iter().map(|login| (login.chap.user.clone(), login)).collect();
         Ok(Export { iqn, image, serial, logins })
     }

@@ -155,7 +155,8 @@ impl<R: Host> Served<R> {
         let was_congested = self.is_congested();
         while self.active.get() < MAX_ACTIVE {
             let Some(Queued { id, io, flight }) = self.queue.borrow_mut().pop_front() else { break };
-            let (served, weight) = (self.clone(), weight(&io));
+            let served = self.clone();
+            let weight = weight(&io);
             self.queued.set(self.queued.get() - weight);
             self.active.set(self.active.get() + weight);
             let done = move |result| served.completed(id, flight, weight, result);

@@ -211,7 +211,8 @@ impl Session {
         }
         let tag = self.waiting.pop_front()?;
         let task = self.tasks.get_mut(&tag).expect("a waiting task exists");
-        let (header, cdb) = (task.header, task.header.bytes(32));
+        let header = task.header;
+        let cdb = task.header.bytes(32);
         let charge = task.expected().min(scsi::MAX_TRANSFER).max(scsi::footprint(&cdb)) as usize;
         task.charge = Some(charge);
         self.charged += charge;
@@ -283,7 +284,8 @@ impl Session {
     }
 
     fn data_out(&mut self, pdu: &Pdu) {
-        let (header, tag) = (pdu.header, pdu.header.tag());
+        let header = pdu.header;
+        let tag = pdu.header.tag();
         if pdu.is_damaged {
             self.reject(header, reject::DATA_DIGEST);
         }
@@ -323,7 +325,9 @@ impl Session {
         const WARM_RESET: u8 = 6;
         const COLD_RESET: u8 = 7;
         const REASSIGN: u8 = 8;
-        let (tag, code, victim) = (header.tag(), header.flags() & 0x7f, header.get(field::REFERENCED_TAG));
+        let tag = header.tag();
+        let code = header.flags() & 0x7f;
+        let victim = header.get(field::REFERENCED_TAG);
         let function = match code {
             _ if self.managing.len() >= MAX_IMMEDIATE || self.managing.contains(&tag) => {
                 Err(managed::REJECTED)
@@ -438,7 +442,8 @@ impl Session {
     /// The disk wants the first `length` bytes of a command's data.
     pub fn collect(&mut self, tag: u32, length: u32) {
         let Some(task) = self.tasks.get_mut(&tag) else { return };
-        let (immediate, length) = (std::mem::take(&mut task.immediate_data), length as usize);
+        let immediate = std::mem::take(&mut task.immediate_data);
+        let length = length as usize;
         if immediate.len() >= length {
             return self.requests.push_back(Request::Received(tag, immediate.slice(..length)));
         }
@@ -502,7 +507,8 @@ impl Session {
     /// Sends data, and answers the number of PDUs. With a residual, the last one has the status GOOD.
     fn data_in(&mut self, tag: u32, mut data: Bytes, residual: Option<(u8, u32)>) -> u32 {
         let Parameters { max_segment, max_burst, .. } = self.parameters;
-        let (mut offset, mut data_sn) = (0, 0);
+        let mut offset = 0;
+        let mut data_sn = 0;
         while !data.is_empty() {
             let length = max_segment.min(max_burst - offset % max_burst).min(data.len() as u32);
             let part = data.split_to(length as usize);

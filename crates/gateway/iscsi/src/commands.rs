@@ -71,7 +71,8 @@ async fn add_export(
 }
 
 fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
-    let (map, image) = (rados.map(), &export.image);
+    let map = rados.map();
+    let image = &export.image;
     let pool = map.pool_name(image.pool).map_or_else(|| image.pool.0.to_string(), str::to_owned);
     let path: Vec<&str> = [&pool, &image.namespace, &image.name].map(String::as_str).into();
     let login = |login: &Login| {

@@ -159,7 +159,8 @@ pub fn write_owner<'a>(xml: &'a mut Xml, owner: &Owner) -> &'a mut Xml {
 }
 
 pub fn to_xml(owner: &Owner, acl: &Acl) -> Xml {
-    let (mut xml, private) = (Xml::new("AccessControlPolicy"), vec![to_user(owner, FULL_CONTROL)]);
+    let mut xml = Xml::new("AccessControlPolicy");
+    let private = vec![to_user(owner, FULL_CONTROL)];
     xml.nest("Owner", |xml| write_owner(xml, owner)).nest("AccessControlList", |xml| {
         xml.list("Grant", acl.as_ref().unwrap_or(&private), |xml, grant| {
             let kind = if grant.name.is_some() { "CanonicalUser" } else { "Group" };

@@ -310,7 +310,8 @@ impl Call {
     }
 
     pub fn may(&self, subject: Subject<'_>, action: &str, right: Right) -> bool {
-        let (bucket, user) = (&subject.of.bucket, self.user_id());
+        let bucket = &subject.of.bucket;
+        let user = self.user_id();
         let owns_bucket = user == Some(&bucket.owner);
         if !self.who.may_try(action) {
             return false;

@@ -106,8 +106,8 @@ pub fn combine(wanted: &Checksum, parts: &[Part]) -> Option<Checksum> {
     let digest = |part: &Part| {
         Some(part.checksum.as_ref().filter(|sum| sum.algorithm == wanted.algorithm)?.digest.clone())
     };
-    let (digests, algorithm) =
-        (parts.iter().map(digest).collect::<Option<Vec<_>>>()?, Algorithm::named(&wanted.algorithm).ok()?);
+    let digests = parts.iter().map(digest).collect::<Option<Vec<_>>>()?;
+    let algorithm = Algorithm::named(&wanted.algorithm).ok()?;
     let digest = match algorithm.1 {
         Kind::Crc(crc, width) if !wanted.is_composite => {
             let number = |digest: &Bytes| digest.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
@@ -180,10 +180,8 @@ impl Digester {
             _ => {}
         }
         let Some((Algorithm(name, _), hasher)) = self.chosen else { return Ok((md5, None)) };
-        let (checksum, header) = (
-            Checksum { algorithm: name.to_owned(), is_composite: false, digest: hasher.finish() },
-            header_name(name),
-        );
+        let checksum = Checksum { algorithm: name.to_owned(), is_composite: false, digest: hasher.finish() };
+        let header = header_name(name);
         let sent = claims.and_then(|request| match request.header("x-amz-trailer") {
             Some(_) => Some(body.trailer(&header).or(request.header(&header)).unwrap_or_default()),
             None => request.header(&header),

@@ -8,7 +8,8 @@ const LAST: u64 = 253_402_300_799_999;
 /// `2026-12-29T09:30:00.000Z`.
 pub fn iso(time: u64) -> String {
     let at = OffsetDateTime::UNIX_EPOCH + Duration::from_millis(time.min(LAST));
-    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.to_hms());
+    let (year, month, day) = at.to_calendar_date();
+    let (hour, minute, second) = at.to_hms();
     format!("{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", u8::from(month), time % 1000)
 }
 
@@ -36,7 +37,9 @@ pub fn parse_iso(text: &str) -> Option<u64> {
     let (date, rest) = text.split_once('T').unwrap_or((text, "000000"));
     let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
-    let [date, clock, zone] = [date.replace('-', ""), clock.replace(':', ""), zone.replace(':', "")];
+    let date = date.replace('-', "");
+    let clock = clock.replace(':', "");
+    let zone = zone.replace(':', "");
     if date.len() != 8 || clock.len() != 6 || fraction.len() > 9 {
         return None;
     }

@@ -50,7 +50,8 @@ impl Vault {
     }
 
     fn seal_bytes(&self, io: &dyn Io, purpose: &str, secret: &[u8]) -> Vec<u8> {
-        let (nonce, mut sealed) = (random(io, NONCE_LEN), secret.to_vec());
+        let nonce = random(io, NONCE_LEN);
+        let mut sealed = secret.to_vec();
         let once = Nonce::try_assume_unique_for_key(&nonce).expect("it has the length");
         self.key.seal_in_place_append_tag(once, Aad::from(purpose), &mut sealed).expect("a secret is short");
         [nonce, sealed].concat()
@@ -121,7 +122,8 @@ impl DataKey {
                 ));
             }
         }
-        let (key, is_customers) = (random(io, 32), customers.is_some());
+        let key = random(io, 32);
+        let is_customers = customers.is_some();
         let sealed_key = customers.as_ref().unwrap_or(master).seal_bytes(io, "data", &key).into();
         Ok(Some((Encryption { is_customers, sealed_key }, DataKey { key, is_customers })))
     }
@@ -133,8 +135,8 @@ impl DataKey {
         request: &Request,
         prefix: &str,
     ) -> Result<Option<DataKey>> {
-        let (customers, is_customers) =
-            (customer_key(request, prefix)?, encryption.is_some_and(|e| e.is_customers));
+        let customers = customer_key(request, prefix)?;
+        let is_customers = encryption.is_some_and(|e| e.is_customers);
         if customers.is_some() != is_customers {
             let needs = if is_customers { "needs its" } else { "has no" };
             return Err(Error::bad_request(format!("The object {needs} key of SSE-C.")));

@@ -49,7 +49,8 @@ impl Download {
             if key.is_none() || wanted.is_empty() {
                 return wanted.start.min(stored_length)..wanted.end.min(stored_length);
             }
-            let (first_block, end) = (wanted.start / BLOCK, wanted.end.div_ceil(BLOCK));
+            let first_block = wanted.start / BLOCK;
+            let end = wanted.end.div_ceil(BLOCK);
             let stored =
                 (first_block * (BLOCK + TAG)).min(stored_length)..(end * (BLOCK + TAG)).min(stored_length);
             let wanted = wanted.start - first_block * BLOCK..wanted.end - first_block * BLOCK;
@@ -62,7 +63,9 @@ impl Download {
             });
             stored
         };
-        let (mut input, mut blobs, mut start) = (Bytes::new(), Vec::new(), 0);
+        let mut input = Bytes::new();
+        let mut blobs = Vec::new();
+        let mut start = 0;
         match &object.content {
             Content::Inline(bytes) => {
                 let stored = stored_range(range.clone(), &Bytes::new(), bytes.len() as u64);

@@ -61,7 +61,8 @@ impl Form {
         let boundary = parameter(media_type, "boundary")
             .filter(|b| (1..=70).contains(&b.len()))
             .ok_or_else(|| malformed("no boundary"))?;
-        let (boundary, buffer) = (format!("\r\n--{boundary}"), BytesMut::from("\r\n"));
+        let boundary = format!("\r\n--{boundary}");
+        let buffer = BytesMut::from("\r\n");
         let mut form = Form {
             body,
             buffer,
@@ -165,9 +166,10 @@ pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeIncl
         .map_err(|_| bad("is no JSON"))?;
     let expiration =
         policy["expiration"].as_str().filter(|text| text.contains('T')).and_then(clock::parse_iso);
-    let (expiration, conditions) =
-        (expiration.ok_or_else(|| bad("has no valid expiration"))?, policy["conditions"].as_array());
-    let (mut named, mut lengths) = (Vec::new(), 0..=u64::MAX);
+    let expiration = expiration.ok_or_else(|| bad("has no valid expiration"))?;
+    let conditions = policy["conditions"].as_array();
+    let mut named = Vec::new();
+    let mut lengths = 0..=u64::MAX;
     for condition in conditions.ok_or_else(|| bad("has no conditions"))? {
         let number = |at: usize| condition[at].as_u64().or_else(|| condition[at].as_str()?.parse().ok());
         let operator = condition[0].as_str().unwrap_or_default().to_ascii_lowercase();
@@ -188,8 +190,8 @@ pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeIncl
                 (None, Some(name)) if operator == "eq" || operator == "starts-with" => (name, &condition[2]),
                 _ => return Err(bad(&format!("has the unknown condition {condition}"))),
             };
-        let (name, wanted) =
-            (name.to_ascii_lowercase(), wanted.as_str().ok_or_else(|| bad("compares with no text"))?);
+        let name = name.to_ascii_lowercase();
+        let wanted = wanted.as_str().ok_or_else(|| bad("compares with no text"))?;
         let found = fields.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value);
         if !(found == wanted || (operator == "starts-with" && found.starts_with(wanted))) {
             return Err(Error::denied(format!("The form does not meet its policy's condition {condition}.")));

@@ -29,7 +29,8 @@ pub fn samples() -> Vec<Vec<u8>> {
 
 /// Gives the input to every parser.
 pub fn fuzz_parsers(data: &[u8]) {
-    let (text, bytes) = (String::from_utf8_lossy(data), Bytes::copy_from_slice(data));
+    let text = String::from_utf8_lossy(data);
+    let bytes = Bytes::copy_from_slice(data);
     if let Ok(document) = Element::parse(data) {
         _ = crate::inputs::check_document(&document, &document.name);
     }
@@ -50,7 +51,8 @@ pub fn fuzz_parsers(data: &[u8]) {
         NOW,
     );
 
-    let (mut decoder, mut input) = (Decoder::new(None), bytes.clone());
+    let mut decoder = Decoder::new(None);
+    let mut input = bytes.clone();
     while let Ok(Some(_)) = decoder.decode(&mut input) {}
     _ = decoder.finish();
 

@@ -288,8 +288,8 @@ pub fn sign(request: Request, access: &str, secret: &str, now: u64) -> Result<Re
     let time = basic_time(now);
     let head = Head::new(request.with("x-amz-date", &time).with(CONTENT_SHA256, UNSIGNED))?;
     let names: BTreeSet<&str> = head.headers.iter().map(|(name, _)| name.as_str()).collect();
-    let (signed, scope) =
-        (Vec::from_iter(names).join(";"), format!("{}/us-east-1/s3/aws4_request", &time[..8]));
+    let signed = Vec::from_iter(names).join(";");
+    let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
     let text = texts_4(&head, &signed, UNSIGNED, &time, &scope)?.remove(0);
     let signature = hex(mac(&SigningKey::derive(secret, &scope).0, &text).as_ref());
     let value =

@@ -117,8 +117,8 @@ fn time(time: u64) -> String {
 
 pub async fn head_account(call: &mut Call) -> Result<Response> {
     let user = call.who.user.clone().unwrap_or_default();
-    let (usage, count) =
-        (call.store.usage_of(&user.id).await?, call.store.registry.get::<u64>(&key::count(&user.id)).await?);
+    let usage = call.store.usage_of(&user.id).await?;
+    let count = call.store.registry.get::<u64>(&key::count(&user.id)).await?;
     let response = Response::empty(204).with("x-account-container-count", count.map_or(0, |count| *count));
     let response =
         response.with("x-account-object-count", usage.objects).with("x-account-bytes-used", usage.bytes);
@@ -146,7 +146,8 @@ pub async fn get_account(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn post_account(call: &mut Call) -> Result<Response> {
-    let (call, key) = (&*call, key::user(call.user_id().unwrap_or_default()));
+    let call = &*call;
+    let key = key::user(call.user_id().unwrap_or_default());
     let apply = async |update: &mut Update<'_>| {
         let mut user: User = update.get(&key).await?.ok_or(s3_store::Error::NoSuchUser)?;
         update_metadata(&call.head, "account", &mut user.metadata).map(|()| update.put(&key, &user))

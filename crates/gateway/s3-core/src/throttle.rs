@@ -70,8 +70,8 @@ impl Throttle {
 
     /// A client may spend one second's requests at once.
     pub fn admit(&self, client: Client, rates: Rates, now: u64) -> Result<Permit> {
-        let (rate, mut accounts) =
-            (if matches!(client, Client::User(_)) { rates.user } else { rates.anonymous }, self.accounts());
+        let rate = if matches!(client, Client::User(_)) { rates.user } else { rates.anonymous };
+        let mut accounts = self.accounts();
         if accounts.all.len() > CLIENTS_MIN && now.abs_diff(accounts.cleaned) > 1000 {
             accounts.all.retain(|_, account| account.active > 0 || now.abs_diff(account.at) < 1000);
             accounts.cleaned = now;
@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn one_client_uses_up_only_its_own_share() {
-        let (throttle, rates) = (Throttle::default(), Rates { user: 10, anonymous: 1, concurrent: 2 });
+        let throttle = Throttle::default();
+        let rates = Rates { user: 10, anonymous: 1, concurrent: 2 };
         let admit = |name: &str, now| throttle.admit(Client::User(name.into()), rates, now);
         assert_eq!((0..20).filter(|_| admit("a", 0).is_ok()).count(), 10);
         assert_eq!((0..20).filter(|_| admit("a", 500).is_ok()).count(), 5);

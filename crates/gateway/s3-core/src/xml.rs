@@ -25,10 +25,12 @@ impl Element {
         let text = str::from_utf8(document).map_err(|_| Error::malformed("The XML is not UTF-8."))?;
         let mut reader = Reader::from_str(text.trim_start_matches('\u{feff}'));
         reader.config_mut().expand_empty_elements = true;
-        let (mut open, mut count) = (vec![Element::default()], 0);
+        let mut open = vec![Element::default()];
+        let mut count = 0;
         let bad = |e: quick_xml::Error| Error::malformed(format!("The XML is not well formed: {e}."));
         loop {
-            let (depth, event) = (open.len(), reader.read_event().map_err(bad)?);
+            let depth = open.len();
+            let event = reader.read_event().map_err(bad)?;
             let inner = &mut open[depth - 1];
             match event {
                 Event::Start(_) if depth > DEPTH_MAX || count >= ELEMENTS_MAX => {

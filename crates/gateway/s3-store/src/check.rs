@@ -81,7 +81,8 @@ impl Store {
             self.read_pool(PoolId(pool), &mut check, progress).await?;
         }
         // Until a round finds no further bucket: one may be renamed or deleted between two pages.
-        let (mut done, mut is_complete) = (BTreeSet::new(), false);
+        let mut done = BTreeSet::new();
+        let mut is_complete = false;
         while !std::mem::replace(&mut is_complete, true) {
             let buckets = self.registry.list::<Bucket>(&key::bucket(""), "", usize::MAX).await?;
             let deleted = self.registry.list::<Tombstone>(key::TOMBSTONES, "", usize::MAX).await?;
@@ -202,7 +203,8 @@ impl Store {
 
     /// Looks again: the part may be newer than the reading of the pools, or be deleted by now.
     async fn is_damaged(&self, bucket: &Bucket, item: &Item, part: &Part) -> Result<bool> {
-        let (mut chunks, mut is_held) = (BTreeMap::new(), false);
+        let mut chunks = BTreeMap::new();
+        let mut is_held = false;
         for number in 0..part.blob.chunks() {
             let Some((length, holders)) = self.chunk(part.blob.object(number)).await? else { break };
             is_held |= number == 0 && holders.contains(&part.holder);

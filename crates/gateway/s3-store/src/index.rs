@@ -191,7 +191,9 @@ impl Store {
 
     /// All shards in the order of their names.
     pub(crate) async fn chain(&self, bucket: &Bucket) -> Result<Vec<(u64, Header)>> {
-        let (mut chain, mut shard, mut absent) = (Vec::<(u64, Header)>::new(), FIRST, 0);
+        let mut chain = Vec::<(u64, Header)>::new();
+        let mut shard = FIRST;
+        let mut absent = 0;
         loop {
             let Some(header) = self.header(bucket, shard).await? else {
                 absent += 1;
@@ -202,7 +204,8 @@ impl Store {
                 }
                 continue;
             };
-            let (next, is_last) = (header.layout.next, header.layout.high == END);
+            let next = header.layout.next;
+            let is_last = header.layout.high == END;
             chain.push((shard, header));
             if is_last {
                 return Ok(chain);

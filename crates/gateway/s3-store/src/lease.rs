@@ -112,8 +112,11 @@ impl Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         let Some(stamp) = self.stamp else { return };
-        let (store, bucket, id) = (self.store.clone(), self.bucket.clone(), self.id);
-        let (name, writes) = (std::mem::take(&mut self.name), std::mem::take(&mut self.writes));
+        let store = self.store.clone();
+        let bucket = self.bucket.clone();
+        let id = self.id;
+        let name = std::mem::take(&mut self.name);
+        let writes = std::mem::take(&mut self.writes);
         self.store.io.start(Box::pin(async move {
             // A write that came after the collection would stay.
             for write in writes {

@@ -78,10 +78,12 @@ impl Store {
             return Ok(());
         }
         let max = self.tuning.page_rows as usize;
-        let (mut marker, mut newer) = ((String::new(), None), None);
+        let mut marker = (String::new(), None);
+        let mut newer = None;
         loop {
             let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
-            let (page, bucket) = (self.list_versions(bucket, query).await?, self.reload(bucket).await?);
+            let page = self.list_versions(bucket, query).await?;
+            let bucket = self.reload(bucket).await?;
             for Entry { name, item, is_latest } in page.entries {
                 let Some(version) = item else { continue };
                 newer = newer.filter(|_| !is_latest);
@@ -103,7 +105,8 @@ impl Store {
     }
 
     async fn expire_uploads(&self, bucket: &Bucket) -> Result<()> {
-        let (mut marker, max) = ((String::new(), None), self.tuning.page_rows as usize);
+        let mut marker = (String::new(), None);
+        let max = self.tuning.page_rows as usize;
         loop {
             let page = self
                 .list_uploads(bucket, Query { marker: (&marker.0, marker.1), max, ..Query::default() })

@@ -61,7 +61,8 @@ fn name_of(position: &[u8]) -> &[u8] {
 
 impl Item {
     fn new(key: &Bytes, row: Option<Row>) -> Item {
-        let (table, rest) = (key.first().copied().unwrap_or_default(), key.slice(key.len().min(1)..));
+        let table = key.first().copied().unwrap_or_default();
+        let rest = key.slice(key.len().min(1)..);
         let current = row.as_ref().filter(|_| table == CURRENT);
         Item {
             table,
@@ -118,7 +119,8 @@ impl Walk {
             ends_with_name: self.has_whole_names,
         };
         let (_, reply) = store.read(bucket, from.clone(), self.tables.iter().map(scan).collect()).await?;
-        let (mut items, mut end) = (Vec::new(), reply.high);
+        let mut items = Vec::new();
+        let mut end = reply.high;
         if store.has(Bug::ListingStops) {
             end = END;
         }
@@ -146,7 +148,8 @@ impl Store {
         query: Query<'_>,
         suffix: &[u64],
     ) -> Result<Listing<T>> {
-        let (Query { prefix, delimiter, max, .. }, marker) = (query, query.marker.0);
+        let Query { prefix, delimiter, max, .. } = query;
+        let marker = query.marker.0;
         let common = marker.strip_prefix(prefix).and_then(|rest| rest.find(delimiter));
         let position = match common.filter(|_| !delimiter.is_empty()) {
             Some(at) => concat(&[&marker.as_bytes()[..prefix.len() + at + delimiter.len()], b"\xff"]),

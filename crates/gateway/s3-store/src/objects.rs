@@ -95,7 +95,8 @@ impl History {
     ) -> Result<(History, Vec<Rows>)> {
         // A null version among the others is found by its row in `NULLS`, and then all is read again.
         let mut sequence = wanted.and_then(|id| if let VersionId::Id(at, _) = id { Some(at) } else { None });
-        let (expected, more) = (transaction.commit.expects.len(), &more);
+        let expected = transaction.commit.expects.len();
+        let more = &more;
         loop {
             let mut probes = vec![
                 Probe(transaction.key(CURRENT, &[]), 1, detail),
@@ -105,7 +106,8 @@ impl History {
             probes.extend(sequence.map(|at| Probe(transaction.key(VERSIONS, &[!at]), 1, detail)));
             probes.extend(more.iter().map(|Probe(prefix, max, detail)| Probe(prefix.clone(), *max, *detail)));
             let mut found = transaction.read(probes).await?;
-            let (current, others) = (stored(found.next())?, stored(found.next())?);
+            let current = stored(found.next())?;
+            let others = stored(found.next())?;
             let null = found.next().and_then(|mut rows| rows.pop()).map(|(_, row)| row.time);
             if wanted == Some(VersionId::Null) && null.is_some() && null != sequence {
                 transaction.commit.expects.truncate(expected);

@@ -65,7 +65,8 @@ impl Store {
                 .await?;
         }
         if owner.user_quota.is_enabled {
-            let (key, count) = (key::user(&owner.id), self.usage_of(&owner.id));
+            let key = key::user(&owner.id);
+            let count = self.usage_of(&owner.id);
             Box::pin(self.charge(key, &owner.user_quota, added, counts, count)).await?;
         }
         Ok(())

@@ -28,7 +28,8 @@ impl Reader {
         while self.reads.len() < self.store.window()
             && let Some((blob, range)) = self.spans.pop_front()
         {
-            let (chunk, offset) = (range.start / blob.chunk, range.start % blob.chunk);
+            let chunk = range.start / blob.chunk;
+            let offset = range.start % blob.chunk;
             let length = (range.end - range.start).min(blob.chunk - offset);
             self.reads.push_back((
                 self.store.transfer(blob.object(chunk), Op::read().read_at(offset, length)),
@@ -67,7 +68,8 @@ impl Store {
     /// Keeps a lease behind the key that the version has as garbage, once a read lasts. If that fails, the
     /// read may break off, but it never gives other bytes.
     async fn pin(self, bucket: Rc<Bucket>, name: String, version: u64, reader: Weak<()>) {
-        let (id, mut is_stored) = (self.io.draw(), false);
+        let id = self.io.draw();
+        let mut is_stored = false;
         loop {
             self.pause(self.tuning.grace / 3).await;
             let is_reading = reader.strong_count() > 0;

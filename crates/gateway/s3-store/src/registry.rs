@@ -141,7 +141,8 @@ impl Registry {
         after: &str,
         max: usize,
     ) -> Result<Vec<(String, T)>> {
-        let (mut all, mut after) = (Vec::new(), Bytes::from(format!("{prefix}{after}")));
+        let mut all = Vec::new();
+        let mut after = Bytes::from(format!("{prefix}{after}"));
         while all.len() < max {
             let op = Op::read().omap_get(&after, prefix.as_bytes(), PAGE.min((max - all.len()) as u64));
             let answer = unless_absent(self.submit(op).await)?.ok_or(Error::Unprepared)?;

@@ -69,7 +69,8 @@ impl Store {
         if !self.splitting.borrow_mut().insert((bucket.id, shard)) {
             return;
         }
-        let (store, bucket) = (self.clone(), bucket.clone());
+        let store = self.clone();
+        let bucket = bucket.clone();
         self.io.start(Box::pin(async move {
             let result = store.split(&bucket, shard, &written).await;
             if !result
@@ -105,7 +106,9 @@ impl Store {
 
     /// The name of each row, in order.
     async fn names(&self, bucket: &Bucket, shard: u64) -> Result<Vec<Bytes>> {
-        let (mut names, mut after, mut has_more) = (Vec::new(), Bytes::new(), true);
+        let mut names = Vec::new();
+        let mut after = Bytes::new();
+        let mut has_more = true;
         while has_more {
             let op = Op::read().omap_get_keys(&after, self.tuning.page_rows.into());
             let keys;
@@ -205,9 +208,11 @@ impl Store {
             if table == table::VERSIONS && self.has(Bug::SplitDropsVersions) {
                 continue;
             }
-            let (mut after, mut is_cut) = (concat(&[&[table], cut]), true);
+            let mut after = concat(&[&[table], cut]);
+            let mut is_cut = true;
             while is_cut {
-                let (prefix, max) = (vec![table].into(), self.tuning.page_rows);
+                let prefix = vec![table].into();
+                let max = self.tuning.page_rows;
                 let scan =
                     Scan { prefix, after: after.clone(), max, detail: Detail::Payloads, ..Scan::default() };
                 let op = call(Op::read(), "read", &Read { position: cut.clone(), scans: vec![scan] });

@@ -66,7 +66,8 @@ impl Store {
 
     /// Works on each bucket. One that fails holds up no other; the last failure is the result.
     pub async fn for_each_bucket(&self, mut work: impl AsyncFnMut(&Bucket) -> Result<()>) -> Result<()> {
-        let (mut after, mut result) = (String::new(), Ok(()));
+        let mut after = String::new();
+        let mut result = Ok(());
         loop {
             let page = self.registry.list::<Bucket>(&key::bucket(""), &after, PAGE).await?;
             let Some((last, _)) = page.last() else { return result };
@@ -119,7 +120,8 @@ impl Store {
 
     /// Empties the index of a deleted bucket, and removes it once nothing can add to it.
     async fn bury(&self, tombstone: &Tombstone, age: u64) -> Result<()> {
-        let (bucket, key) = (nameless(tombstone.id), key::tombstone(tombstone.id));
+        let bucket = nameless(tombstone.id);
+        let key = key::tombstone(tombstone.id);
         if !tombstone.is_drained {
             let is_old = self.seconds() > tombstone.deleted / 1000 + 2 * self.tuning.fence;
             match self.drain(&bucket, age).await {
@@ -136,7 +138,8 @@ impl Store {
             };
             self.registry.update(mark).await?;
         }
-        let (mut shards, mut next) = (Vec::new(), Some(FIRST));
+        let mut shards = Vec::new();
+        let mut next = Some(FIRST);
         while let Some(shard) = next
             && let Some(Header { layout, .. }) = self.header(&bucket, shard).await?
         {

@@ -55,7 +55,8 @@ impl Store {
         after: u32,
         max: u32,
     ) -> Result<(Upload, Vec<Part>, bool)> {
-        let (name, [initiated, id]) = (Bytes::copy_from_slice(name.as_bytes()), suffix(id)?);
+        let name = Bytes::copy_from_slice(name.as_bytes());
+        let [initiated, id] = suffix(id)?;
         let scan = |table, max| Scan { prefix: key(table, &name, &[initiated, id]), max, ..Scan::default() };
         let after = key(PARTS, &name, &[initiated, id, after.into()]);
         let scans = vec![scan(UPLOADS, 1), Scan { after, ..scan(PARTS, max) }];
@@ -76,7 +77,8 @@ impl Store {
     ) -> Result<Part> {
         let Content::Parts(parts) = &mut content.content else { panic!("a part is never inline") };
         parts[0].modified = self.now();
-        let (part, [initiated, id]) = (parts[0].clone(), suffix(id)?);
+        let part = parts[0].clone();
+        let [initiated, id] = suffix(id)?;
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
             let mut probes = vec![Probe(transaction.key(UPLOADS, &[initiated, id]), 1, Detail::Values)];
@@ -143,14 +145,15 @@ impl Store {
         let id = suffix(id)?;
         loop {
             let mut transaction = Transaction::new(self, bucket, name);
-            let (probes, replaced) =
-                (probes(&transaction, &id), replaced_by(&self.stamped(bucket, Version::default())));
+            let probes = probes(&transaction, &id);
+            let replaced = replaced_by(&self.stamped(bucket, Version::default()));
             let (history, found) = History::read(&mut transaction, replaced, Detail::Values, probes).await?;
             if let Some(completed) = history.latest().filter(|latest| latest.id == id[1] && latest.parts > 0)
             {
                 return Ok(completed.clone());
             }
-            let (upload, rows) = (upload(found.first())?, &found[1]);
+            let upload = upload(found.first())?;
+            let rows = &found[1];
             let all = rows.iter().map(|(_, row)| decode(&row.value));
             let all: Vec<Part> = all.collect::<Result<_, _>>().map_err(Error::from)?;
             let mut parts = all.clone();

@@ -61,7 +61,8 @@ impl UsageRecord {
 impl Store {
     /// Adds to a line, by category.
     pub async fn log_usage(&self, record: &UsageRecord, added: &BTreeMap<String, Traffic>) -> Result<()> {
-        let (log, name) = (nameless(USAGE_LOG), record.name());
+        let log = nameless(USAGE_LOG);
+        let name = record.name();
         loop {
             let mut transaction = Transaction::new(self, &log, &name);
             let key = transaction.key(TABLE, &[]);
@@ -85,7 +86,8 @@ impl Store {
         wanted: &dyn Fn(&UsageRecord) -> bool,
     ) -> Result<Vec<(UsageRecord, BTreeMap<String, Traffic>)>> {
         let prefix = owner.map(|owner| format!("{owner}{SEPARATOR}")).unwrap_or_default().into();
-        let (mut walk, mut lines) = (Walk { prefix, ..Walk::over(&[TABLE], Detail::Values) }, Vec::new());
+        let mut walk = Walk { prefix, ..Walk::over(&[TABLE], Detail::Values) };
+        let mut lines = Vec::new();
         while let Some(items) = walk.step(self, &nameless(USAGE_LOG), self.tuning.page_rows).await? {
             for item in items {
                 let record = UsageRecord::parse(item.name()?).ok_or(Error::Damaged("The usage log"))?;

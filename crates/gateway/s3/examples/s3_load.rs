@@ -36,10 +36,8 @@ impl Load {
             _ => Request::new("GET", &format!("/{}?list-type=2&start-after={:016x}", self.bucket, name / 2)),
         };
         let length = if request.method == "PUT" { self.bytes } else { 0 };
-        let (request, now) = (
-            request.with("host", &self.address).with("content-length", length),
-            SystemTime::UNIX_EPOCH.elapsed()?,
-        );
+        let request = request.with("host", &self.address).with("content-length", length);
+        let now = SystemTime::UNIX_EPOCH.elapsed()?;
         let Request { method, path, query, headers, .. } =
             s3_core::sign(request, &self.keys[0], &self.keys[1], now.as_millis() as u64)?;
         let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
@@ -52,7 +50,8 @@ impl Load {
     fn client(&self, next: &AtomicU64, requests: u64) -> anyhow::Result<()> {
         let mut socket = TcpStream::connect(&self.address)?;
         socket.set_nodelay(true)?;
-        let (mut input, mut piece) = (BufReader::new(socket.try_clone()?), vec![0; PIECE]);
+        let mut input = BufReader::new(socket.try_clone()?);
+        let mut piece = vec![0; PIECE];
         runtime::System::random(&mut piece);
         let data = piece.clone();
         while let Some(at) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|at| *at < requests) {
@@ -79,7 +78,8 @@ fn read_response(input: &mut BufReader<TcpStream>, piece: &mut [u8]) -> anyhow::
     let line = |input: &mut BufReader<TcpStream>| {
         input.lines().next().context("the server has closed")?.map_err(anyhow::Error::from)
     };
-    let (status, mut length) = (line(input)?, None);
+    let status = line(input)?;
+    let mut length = None;
     ensure!(status.contains(" 200 "), "the server answers {status}");
     while let Some((name, value)) = line(input)?.split_once(": ") {
         length = length.or(value.parse::<u64>().ok().filter(|_| name.eq_ignore_ascii_case("content-length")));
@@ -105,8 +105,10 @@ fn main() -> anyhow::Result<()> {
     let keys = [std::env::var("AWS_ACCESS_KEY_ID")?, std::env::var("AWS_SECRET_ACCESS_KEY")?];
     let load =
         Load { address, job, bucket, bytes: bytes.parse()?, first: first.parse()?, end: end.parse()?, keys };
-    let (clients, requests, next, began) =
-        (clients.parse()?, requests.parse()?, AtomicU64::new(0), Instant::now());
+    let clients = clients.parse()?;
+    let requests = requests.parse()?;
+    let next = AtomicU64::new(0);
+    let began = Instant::now();
     std::thread::scope(|scope| {
         let all: Vec<_> = (0..clients).map(|_: u32| scope.spawn(|| load.client(&next, requests))).collect();
         all.into_iter().try_for_each(|client| client.join().expect("a client does not panic"))

@@ -42,7 +42,8 @@ async fn claim_pool(rados: &Local, pool: &str, index: &str, creates: bool) -> an
 }
 
 async fn store_key(rados: &Local, key: &[u8]) -> anyhow::Result<Vault> {
-    let (vault, text) = (Vault::new(key), base64::engine::general_purpose::STANDARD.encode(key));
+    let vault = Vault::new(key);
+    let text = base64::engine::general_purpose::STANDARD.encode(key);
     command(
         rados,
         json!({"prefix": "config-key set", "key": format!("{KEY_PREFIX}{}", vault.fingerprint)}),
@@ -89,8 +90,8 @@ impl Cluster {
 
     /// Makes what is missing of pools, master key, CA and the gateways' user.
     pub async fn init(&self, data_pool: Option<&str>, saved_key: Option<&str>) -> anyhow::Result<Session> {
-        let (rados, saved_key) =
-            (Local::connect(&self.conf()?).await?, saved_key.map(parse_key).transpose()?);
+        let rados = Local::connect(&self.conf()?).await?;
+        let saved_key = saved_key.map(parse_key).transpose()?;
         let status = command(&rados, json!({"prefix": "format-level status", "format": "json"}), "").await;
         let status: Status = serde_json::from_str(&status.context("S3 needs loligo's monitors and OSDs")?)?;
         let needed = StorageLevel::V3.number();
@@ -122,10 +123,8 @@ impl Cluster {
             .into();
             let mut new_key = vec![0; KEY_BYTES];
             runtime::System::random(&mut new_key);
-            let (master, ca) = (
-                store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?,
-                tls::authority::create(tls::now())?,
-            );
+            let master = store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?;
+            let ca = tls::authority::create(tls::now())?;
             let ca =
                 json!({"chain": ca.api.chain, "key": ca.api.key, "fingerprint": ca.fingerprint}).to_string();
             let secrets = [(CA_SECRET.to_owned(), master.seal(&rados, CA_SECRET, &ca))].into();

@@ -40,7 +40,8 @@ async fn check(session: &Session, repairs: bool, is_json: bool) -> anyhow::Resul
     let report = session.store.check(repairs, &|report| show(&counts(report))).await;
     show("");
     let report = report?;
-    let (damaged, orphans) = (report.damage.len(), report.orphans.len());
+    let damaged = report.damage.len();
+    let orphans = report.orphans.len();
     if is_json {
         say::line(&serde_json::to_string_pretty(&report)?)?;
     } else {

@@ -44,7 +44,9 @@ pub fn radosgw_admin(args: Vec<String>) -> anyhow::Result<()> {
 }
 
 async fn run(words: Vec<String>) -> anyhow::Result<()> {
-    let (mut cluster, mut command, mut parameters) = (Cluster::usual(), Vec::new(), Vec::new());
+    let mut cluster = Cluster::usual();
+    let mut command = Vec::new();
+    let mut parameters = Vec::new();
     let mut words = words.into_iter().peekable();
     while let Some(word) = words.next() {
         let Some(option) = word.strip_prefix('-') else {

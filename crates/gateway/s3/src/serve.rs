@@ -81,20 +81,20 @@ impl Worker {
             checked.map(|checked| checked.identity).with_context(|| path.display().to_string())
         };
         acceptor.refuse_plain(true);
-        let (own, operators) = (
-            authority::issue(&session.ca().await?, &names, tls::now())?,
-            certificate.as_ref().map(read).transpose(),
-        );
+        let own = authority::issue(&session.ca().await?, &names, tls::now())?;
+        let operators = certificate.as_ref().map(read).transpose();
         acceptor.serve(&own, operators.as_ref().ok().and_then(Option::as_ref))?;
         operators.map(drop)
     }
 
     async fn run(mut self, is_first: bool) -> anyhow::Result<()> {
-        let (session, acceptor) = (self.cluster.open().await?, Acceptor::default());
+        let session = self.cluster.open().await?;
+        let acceptor = Acceptor::default();
         self.renew(&session, &acceptor).await?;
         session.store.start_background();
-        let (store, master, cloud) =
-            (session.store.clone(), session.master.clone(), Box::new(Connections::default()));
+        let store = session.store.clone();
+        let master = session.master.clone();
+        let cloud = Box::new(Connections::default());
         let gateway = Rc::new(Gateway::new(store, master, self.settings.clone(), self.shared.clone(), cloud));
         let serving = gateway.clone();
         let responder: Responder = Rc::new(move |head, body, peer| {
@@ -111,8 +111,8 @@ impl Worker {
             session.rados.open_admin();
         }
         let every = |period| interval_at(Instant::now() + period, period);
-        let (mut usage, mut renewal) =
-            (every(USAGE_PERIOD), every(Duration::from_secs(authority::RENEW_AFTER.unsigned_abs())));
+        let mut usage = every(USAGE_PERIOD);
+        let mut renewal = every(Duration::from_secs(authority::RENEW_AFTER.unsigned_abs()));
         while !*self.signal.borrow_and_update() {
             tokio::select! {
                 _ = usage.tick() => {
@@ -169,8 +169,8 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
     let listener =
         TcpListener::bind(args.listen).with_context(|| format!("cannot listen on {}", args.listen))?;
     listener.set_nonblocking(true)?;
-    let (shared, access_log) =
-        (Shared::default(), args.access_log.as_deref().map(AccessLog::start).transpose()?);
+    let shared = Shared::default();
+    let access_log = args.access_log.as_deref().map(AccessLog::start).transpose()?;
     let _metrics = match args.metrics {
         Some(at) => Some(serve_metrics(at, shared.clone()).await?),
         None => None,
@@ -184,7 +184,8 @@ pub async fn run(cluster: Cluster, args: Serve) -> anyhow::Result<()> {
         || std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2)).min(THREADS_MAX);
     let mut running = args.threads.map_or_else(by_default, usize::from);
     tracing::info!("the gateway listens on {} with {running} threads", listener.local_addr()?);
-    let ((tell, signal), (done, mut ends)) = (watch::channel(false), mpsc::unbounded_channel());
+    let (tell, signal) = watch::channel(false);
+    let (done, mut ends) = mpsc::unbounded_channel();
     let worker = Worker { cluster, args, settings, shared, listener: Arc::new(listener), signal };
     (0..running).try_for_each(|at| worker.clone().spawn(at == 0, done.clone()))?;
     // A thread that still waits for the cluster does not hear of a stop.

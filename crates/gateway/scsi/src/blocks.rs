@@ -131,7 +131,8 @@ impl Work {
         if length / 16 > MAX_UNMAP_DESCRIPTORS {
             return Err(Sense::invalid_parameter(2));
         }
-        let (mut ranges, mut total) = (Vec::new(), 0);
+        let mut ranges = Vec::new();
+        let mut total = 0;
         for (i, descriptor) in descriptors[..length].chunks_exact(16).enumerate() {
             let extent = Extent { lba: number(&descriptor[..8]), count: number(&descriptor[8..12]) };
             extent.check(capacity)?;
@@ -159,7 +160,8 @@ impl Work {
 
     /// Its next I/O.
     pub fn io(&mut self) -> Io {
-        let (offset, length) = (self.ranges[0].start, self.ranges[0].end - self.ranges[0].start);
+        let offset = self.ranges[0].start;
+        let length = self.ranges[0].end - self.ranges[0].start;
         match &mut self.stage {
             Stage::Read | Stage::Compare(_) | Stage::Or(_) => Io::Read { offset, length: length as u32 },
             // The store gets the only reference, and frees the bytes as soon as it can.
@@ -253,7 +255,8 @@ fn lba_status(window: Range<u64>, allocated: Vec<Range<u64>>, descriptors: usize
     let blocks = |bytes: Range<u64>| {
         bytes.start.max(window.start) / BLOCK_BYTES..bytes.end.min(window.end).div_ceil(BLOCK_BYTES)
     };
-    let (mut runs, mut at) = (Vec::new(), window.start / BLOCK_BYTES);
+    let mut runs = Vec::new();
+    let mut at = window.start / BLOCK_BYTES;
     for mapped in merged(allocated.into_iter().map(blocks).collect()) {
         runs.extend([(at..mapped.start, DEALLOCATED), (mapped.clone(), MAPPED)]);
         at = mapped.end;

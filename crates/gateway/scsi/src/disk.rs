@@ -134,7 +134,8 @@ impl Disk {
 
     /// Takes a command. One of a nexus that has ended is ignored.
     pub fn submit(&mut self, command: Command) {
-        let (task, id) = (command.task, self.fresh_id());
+        let task = command.task;
+        let id = self.fresh_id();
         let Some(set) = self.task_sets.get_mut(&task.nexus) else { return };
         if set.by_tag.contains_key(&task.tag) {
             self.abort_task_set(task.nexus, task.nexus);
@@ -367,7 +368,8 @@ impl Disk {
 
     /// Adopts reservations that are stored, even if their command was aborted meanwhile.
     fn stored(&mut self, id: Id, plan: Plan, is_durable: bool) {
-        let (nexus, aborts) = (self.entry(id).command.task.nexus, !plan.aborted.is_empty());
+        let nexus = self.entry(id).command.task.nexus;
+        let aborts = !plan.aborted.is_empty();
         if is_durable {
             for victim in self.unit.adopt(plan) {
                 self.abort_task_set(victim, nexus);
@@ -457,8 +459,8 @@ impl Disk {
 
     fn abort(&mut self, id: Id, by: Nexus) {
         let entry = self.entry(id);
-        let (command, has_io) =
-            (entry.command, matches!(entry.state, State::Working(..) | State::Storing(_)));
+        let command = entry.command;
+        let has_io = matches!(entry.state, State::Working(..) | State::Storing(_));
         if command.task.nexus == by {
             self.outputs.push_back(Output::Aborted(command.task));
         } else {

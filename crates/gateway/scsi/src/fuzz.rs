@@ -98,7 +98,8 @@ pub fn fuzz_commands(mut input: &[u8]) -> Vec<u64> {
         let index = usize::from(head[0] & 3);
         let task = Task { nexus: nexuses[index], tag: u32::from(head[1] >> 2) };
         let attributes = [Attribute::Simple, Attribute::Ordered, Attribute::HeadOfQueue, Attribute::Aca];
-        let (attribute, cdb) = (attributes[usize::from(head[1] & 3)], std::array::from_fn(|i| head[2 + i]));
+        let attribute = attributes[usize::from(head[1] & 3)];
+        let cdb = std::array::from_fn(|i| head[2 + i]);
         match head[0] >> 2 & 0x0f {
             10 => rig.submit(task, attribute, 1, cdb, data),
             11 => rig.disk.manage(task, Function::AbortTask(task.tag)),

@@ -110,7 +110,8 @@ impl Modes {
         }
         // WP, and DPOFUA.
         let flags = u8::from(read_only || self.write_protect) << 7 | 0x10;
-        let (length, descriptor) = (data.len() as u8, request.descriptor as u8);
+        let length = data.len() as u8;
+        let descriptor = request.descriptor as u8;
         if request.long {
             data[..8].copy_from_slice(&[
                 0,
@@ -151,11 +152,13 @@ impl Modes {
         }
         let mut at = header.len() + descriptor.len();
         while at < list.len() {
-            let (code, length) = (list[at] & 0x7f, usize::from(part(at, 2)?[1]) + 2);
+            let code = list[at] & 0x7f;
+            let length = usize::from(part(at, 2)?[1]) + 2;
             if !PAGES.contains(&code) {
                 return Err(Sense::invalid_parameter(at));
             }
-            let (current, mask) = (self.page(code), changeable(code));
+            let current = self.page(code);
+            let mask = changeable(code);
             if length != current.len() {
                 return Err(Sense::invalid_parameter(at + 1));
             }

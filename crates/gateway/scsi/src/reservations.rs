@@ -109,7 +109,8 @@ impl Change {
         if list[20] & 0x08 != 0 {
             return Err(Sense::invalid_parameter(20));
         }
-        let (key, action_key) = (number(&list[..8]), number(&list[8..16]));
+        let key = number(&list[..8]);
+        let action_key = number(&list[8..16]);
         Ok(Change { action, scope_and_type, key, action_key, persist: list[20] & 0x01 != 0 })
     }
 
@@ -335,7 +336,8 @@ impl Encode for Reservations {
 impl Decode for Reservations {
     fn decode(d: &mut Decoder<'_>) -> Result<Reservations, DencError> {
         let (_, mut d) = d.open("reservations", 1)?;
-        let (generation, persist) = (d.u32()?, d.bool()?);
+        let generation = d.u32()?;
+        let persist = d.bool()?;
         let keys: BTreeMap<String, u64> = d.get()?;
         let reservation = match d.get::<Option<(u8, String)>>()? {
             None => None,

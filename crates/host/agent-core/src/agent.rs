@@ -572,7 +572,8 @@ impl ServerState {
     }
 
     fn observed(&self) -> ObservedServer {
-        let (w, k) = (&self.desired, &self.known);
+        let w = &self.desired;
+        let k = &self.known;
         let power = power_state(k.state);
         let is_off = !k.state.is_some_and(State::is_active) && !self.busy && !self.busy_device;
         let has = |(id, leaves): &(&String, bool)| match k.devices.get(*id) {

@@ -44,8 +44,8 @@ fn secret_uuid(storage: &Storage, service: &str, user: &str) -> Uuid {
 /// The secret of a login to an iSCSI target.
 fn iscsi_secret(storage: &Storage, iscsi: &IscsiSource) -> Needed {
     let uuid = secret_uuid(storage, &iscsi.target, &iscsi.user);
-    let (usage, value) =
-        (format!("{} {uuid}", iscsi.target), Hidden::new(iscsi.secret.0.clone().into_bytes()));
+    let usage = format!("{} {uuid}", iscsi.target);
+    let value = Hidden::new(iscsi.secret.0.clone().into_bytes());
     Needed { secret: Secret { uuid, kind: SecretKind::Iscsi, usage, value, on_disk: false }, is_named: false }
 }
 
@@ -67,7 +67,8 @@ fn rbd_secret(storage: &Storage, rbd: &RbdSource) -> Needed {
 fn luks_secret(storage: &Storage, d: &Disk) -> Option<Needed> {
     let Credential(passphrase) = d.passphrase.as_ref()?;
     let uuid = secret_uuid(storage, "luks", &d.id);
-    let (usage, value) = (format!("{} {uuid}", d.id), Hidden::new(passphrase.clone().into_bytes()));
+    let usage = format!("{} {uuid}", d.id);
+    let value = Hidden::new(passphrase.clone().into_bytes());
     let secret = Secret { uuid, kind: SecretKind::Luks, usage, value, on_disk: false };
     Some(Needed { secret, is_named: false })
 }
@@ -86,7 +87,8 @@ pub fn source(storage: &Storage, image: &str, source: Option<&DiskSource>) -> So
     let (user, secret, monitors) = match source {
         None => (&storage.user, storage.secret, &storage.monitors),
         Some(DiskSource::Iscsi(iscsi)) => {
-            let (name, secret) = (format!("{}/0", iscsi.target), iscsi_secret(storage, iscsi).secret.uuid);
+            let name = format!("{}/0", iscsi.target);
+            let secret = iscsi_secret(storage, iscsi).secret.uuid;
             return Source::Iscsi(Iscsi { name, portal: iscsi.portal, user: iscsi.user.clone(), secret });
         }
         Some(DiskSource::Rbd(rbd)) => {

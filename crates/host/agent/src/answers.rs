@@ -87,7 +87,8 @@ impl Answers {
     pub fn take(&mut self, mut questions: Vec<Question>) {
         questions.retain(|question| {
             let Some(command) = command_for(question) else { return true };
-            let (id, hypervisor) = (question.id, self.hypervisor.clone());
+            let id = question.id;
+            let hypervisor = self.hypervisor.clone();
             if self.open.insert(id) {
                 if let VirtCommand::Freeze(uuid, true) = command {
                     self.limit_freeze(&question.server, VirtCommand::Freeze(uuid, false));

@@ -51,7 +51,8 @@ mod tests {
     fn a_library_that_the_loader_would_skip_is_refused() {
         // TMPDIR may be closed to other users.
         let dir = tempfile::tempdir_in("/tmp").unwrap();
-        let (folder, file) = (dir.path(), dir.path().join("library"));
+        let folder = dir.path();
+        let file = dir.path().join("library");
         let chmod = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
         let refusal = |folder: &Path| format!("{:#}", check(folder).unwrap_err());
         fs::write(&file, "").unwrap();

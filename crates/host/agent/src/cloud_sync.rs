@@ -61,7 +61,8 @@ pub fn balancer_reporter(pending: watch::Sender<PendingReport>) -> Reporter {
 /// The reports that fit into a request. They begin behind the last one that was sent, so none waits for ever.
 fn some_balancers(pending: &PendingReport, last: &mut String) -> BTreeMap<String, BalancerReport> {
     let (sent, waiting): (Vec<_>, Vec<_>) = pending.balancers.iter().partition(|(id, _)| *id <= last);
-    let (mut some, mut bytes) = (BTreeMap::new(), 0);
+    let mut some = BTreeMap::new();
+    let mut bytes = 0;
     for (id, report) in waiting.into_iter().chain(sent) {
         bytes += report.size();
         if bytes > BALANCER_BYTES_MAX && !some.is_empty() {
@@ -75,7 +76,8 @@ fn some_balancers(pending: &PendingReport, last: &mut String) -> BTreeMap<String
 
 /// Repeats a step for ever. It pauses after failures, and logs each reason once.
 pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
-    let (mut pause, mut logged) = (PAUSE, String::new());
+    let mut pause = PAUSE;
+    let mut logged = String::new();
     loop {
         let Err(e) = step().await else {
             (pause, logged) = (PAUSE, String::new());
@@ -99,7 +101,9 @@ pub async fn listen(
     to: mpsc::Sender<DesiredHostState>,
     pending: watch::Sender<PendingReport>,
 ) {
-    let (mut version, mut is_whole, mut reported) = (String::new(), true, None);
+    let mut version = String::new();
+    let mut is_whole = true;
+    let mut reported = None;
     if let Err(e) = networks.start().await {
         tracing::warn!("the guests' filters are not watched: {e:#}");
     }
@@ -134,7 +138,8 @@ pub async fn listen(
 
         // The cloud forgets that a port is wired when it binds the port.
         reported.take_if(|_| has_local_changes);
-        let (new, wired) = (desired_state.version.clone(), networks.update(&desired_state).await);
+        let new = desired_state.version.clone();
+        let wired = networks.update(&desired_state).await;
         // A broken network must not hold up all servers. The same state is asked for again.
         to.send(desired_state).await?;
         version.clear();
@@ -157,8 +162,11 @@ pub async fn report_loop(
     isolation: Isolation,
     pending: watch::Sender<PendingReport>,
 ) {
-    let (mut changes, mut is_known, has_address) = (pending.subscribe(), false, !facts.address.is_empty());
-    let (mut sequence, mut last_balancer) = (Sequence::default(), String::new());
+    let mut changes = pending.subscribe();
+    let mut is_known = false;
+    let has_address = !facts.address.is_empty();
+    let mut sequence = Sequence::default();
+    let mut last_balancer = String::new();
     for_ever(async move || {
         if is_known {
             let any = changes.wait_for(|pending| {

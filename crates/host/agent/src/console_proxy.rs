@@ -67,7 +67,8 @@ pub struct ConsoleProxy {
 impl ConsoleProxy {
     /// Serves for ever.
     pub async fn serve(self, listener: TcpListener) {
-        let (this, permits) = (Rc::new(self), Arc::new(Semaphore::new(CONNECTIONS)));
+        let this = Rc::new(self);
+        let permits = Arc::new(Semaphore::new(CONNECTIONS));
         while let Ok(permit) = permits.clone().acquire_owned().await {
             let Ok((stream, _)) = listener.accept().await else {
                 // The process has too many files open, mostly.
@@ -84,7 +85,8 @@ impl ConsoleProxy {
             return;
         };
         let service = service_fn(move |request: Request<Incoming>| {
-            let (this, permit) = (self.clone(), permit.clone());
+            let this = self.clone();
+            let permit = permit.clone();
             async move {
                 let answer = if !is_tls && this.tls.refuses_plain() {
                     Ok(empty(StatusCode::BAD_REQUEST).map(|_| Full::from(PLAIN_REFUSED)))

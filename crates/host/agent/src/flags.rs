@@ -92,7 +92,8 @@ impl Flags {
             tag: "loligo".into(),
             ..Flags::default()
         };
-        let (mut args, mut rest) = (args.into_iter(), Vec::new());
+        let mut args = args.into_iter();
+        let mut rest = Vec::new();
         while let Some(arg) = args.next() {
             let (name, glued) = arg.split_once('=').map_or((arg.as_str(), None), |(n, v)| (n, Some(v)));
             let mut value = || {
@@ -145,7 +146,8 @@ impl Flags {
         ensure!(!own.is_fake || own.nat_bridge.is_none(), "--nat-bridge: --fake makes no networks");
         let has_size = own.fake_vcpus.is_some() || own.fake_memory_mib.is_some();
         ensure!(own.is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake");
-        let (has_chain, has_key) = (own.console_files.chain.is_some(), own.console_files.key.is_some());
+        let has_chain = own.console_files.chain.is_some();
+        let has_key = own.console_files.key.is_some();
         ensure!(!has_chain || own.console_address.is_some(), "--console-cert needs --screens");
         ensure!(!has_key || has_chain, "--console-key needs --console-cert");
         Ok((own, rest))

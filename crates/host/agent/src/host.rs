@@ -105,7 +105,8 @@ mod tests {
     #[test]
     fn a_console_is_read_from_its_end() {
         let dir = tempfile::tempdir().unwrap();
-        let (folder, id) = (Folder(dir.path().into()), Uuid::from_u128(1));
+        let folder = Folder(dir.path().into());
+        let id = Uuid::from_u128(1);
         folder.add(id).unwrap();
         std::fs::write(folder.console(id), "one\ntwo\nthree").unwrap();
         let of = |server, lines| {

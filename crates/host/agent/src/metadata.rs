@@ -48,7 +48,8 @@ impl MetadataService {
 
     /// Serves a connection that came from the port with this id.
     pub async fn serve(self: Rc<Self>, port: String, stream: TcpStream) {
-        let (this, port) = (&self, &port);
+        let this = &self;
+        let port = &port;
         let service = service_fn(move |request| async move {
             let (status, document) = match this.respond(port, request).await {
                 Ok(document) => (StatusCode::OK, document),

@@ -67,7 +67,8 @@ impl HostNetworks {
     /// Keeps the last known filters in force, without a word from the cloud. It can be repeated.
     pub async fn start(&mut self) -> anyhow::Result<()> {
         if !self.is_fake && self.kernel.is_none() {
-            let (tag, watch) = (self.tag.clone(), self.watch.clone());
+            let tag = self.tag.clone();
+            let watch = self.watch.clone();
             self.kernel = Some(spawn_blocking(move || Kernel::new(&tag)?.watched(watch)).await??);
         }
         Ok(())

@@ -84,7 +84,8 @@ mod tests {
 
     #[tokio::test]
     async fn it_takes_whole_states_until_the_cloud_is_upgraded() {
-        let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/compute", listener.local_addr().unwrap());
         let responses = [
             // The look for a CA, then `sync`.

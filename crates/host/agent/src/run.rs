@@ -155,7 +155,8 @@ impl Shell {
 
     /// News of a server bring the state of its TPM, since the cloud may then start it elsewhere.
     fn report_changes(&mut self) {
-        let (now, servers) = (self.began.elapsed(), self.agent.poll_reports());
+        let now = self.began.elapsed();
+        let servers = self.agent.poll_reports();
         servers
             .iter()
             .filter_map(|observed| observed.id.parse().ok())
@@ -321,15 +322,17 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     if let Some(at) = flags.console_address {
         let listener = TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?;
         let renewed = ConsoleTls::new(listener.local_addr()?, flags.console_files, &cloud)?;
-        let (tls, pages, libvirt_lib) = (renewed.acceptor.clone(), flags.novnc, flags.libvirt_lib);
+        let tls = renewed.acceptor.clone();
+        let pages = flags.novnc;
+        let libvirt_lib = flags.libvirt_lib;
         facts.console_url = Some(renewed.url.clone());
         tasks.spawn_local(renewed.renew(cloud.clone(), pending.clone()));
         tasks.spawn_local(ConsoleProxy { pages, libvirt_lib, open, locate, tls }.serve(listener));
     }
     let (desired_sender, mut desired_receiver) = mpsc::channel(1);
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
-    let (metadata, reporter) =
-        (MetadataService::new(cloud.clone()), cloud_sync::balancer_reporter(pending.clone()));
+    let metadata = MetadataService::new(cloud.clone());
+    let reporter = cloud_sync::balancer_reporter(pending.clone());
     let networks = HostNetworks::new(&flags.tag, kept, flags.is_fake, metadata, peers.clone(), reporter);
     let (hypervisor, mut questions) = mpsc::channel(1);
     tasks.spawn_local(crate::usage::record(folder.clone(), hypervisor.clone()));

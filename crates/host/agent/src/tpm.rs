@@ -72,7 +72,8 @@ impl Tpms {
 
     /// Reads a server's file, whether that is due or not.
     pub fn refresh(&mut self, now: Duration, id: Uuid) {
-        let (file, note) = (self.file(id), self.folder.owns_tpm(id));
+        let file = self.file(id);
+        let note = self.folder.owns_tpm(id);
         let Some(tpm) = self.all.get_mut(&id) else { return };
         tpm.due = now + PERIOD;
         let Some(bytes) = file.filter(|_| note.exists()).and_then(|file| read(&file)) else { return };
@@ -157,7 +158,8 @@ mod tests {
 
     #[test]
     fn the_newer_state_wins_and_a_stale_file_is_never_reported() {
-        let (dir, start) = (tempfile::tempdir().unwrap(), VirtCommand::Start(ID));
+        let dir = tempfile::tempdir().unwrap();
+        let start = VirtCommand::Start(ID);
         let (mut tpms, file) = host(dir.path(), b"cloud");
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(&file, "stale").unwrap();

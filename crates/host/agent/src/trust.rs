@@ -58,8 +58,9 @@ impl Trust {
             _ => {}
         }
         let (is_cloud_plain, pinned) = Default::default();
-        let (token, proof_path, ca) =
-            (token.to_owned(), format!("/agents/{host}/ca-proof"), watch::Sender::new(ca));
+        let token = token.to_owned();
+        let proof_path = format!("/agents/{host}/ca-proof");
+        let ca = watch::Sender::new(ca);
         Ok(Trust { token, proof_path, file, needs_tls, ca, is_cloud_plain, pinned })
     }
 
@@ -175,8 +176,10 @@ mod tests {
 
     impl Mock {
         async fn start(known: &'static str) -> Mock {
-            let (acceptor, schemes) = (Acceptor::default(), Rc::<RefCell<Vec<String>>>::default());
-            let (tls, noted) = (acceptor.clone(), schemes.clone());
+            let acceptor = Acceptor::default();
+            let schemes = Rc::<RefCell<Vec<String>>>::default();
+            let tls = acceptor.clone();
+            let noted = schemes.clone();
             let handler: Handler = Rc::new(move |request, _| {
                 let scheme = request.host.split(':').next().unwrap().to_owned();
                 noted.borrow_mut().extend(request.header("x-auth-token").map(|_| scheme));
@@ -214,12 +217,14 @@ mod tests {
     #[test]
     fn a_running_agent_follows_the_switch_without_a_failed_request_and_never_goes_back() {
         run(async |dir| {
-            let (cloud, trust) = (Mock::start(TOKEN).await, Trust::open(dir, "h", TOKEN, false).unwrap());
+            let cloud = Mock::start(TOKEN).await;
+            let trust = Trust::open(dir, "h", TOKEN, false).unwrap();
             assert_eq!(cloud.requested_by(&trust).await, "http");
             cloud.enable_tls();
             cloud.acceptor.refuse_plain(true);
             assert_eq!(cloud.requested_by(&trust).await, "https");
-            let (other, restarted) = (Mock::start(TOKEN).await, Trust::open(dir, "h", TOKEN, false).unwrap());
+            let other = Mock::start(TOKEN).await;
+            let restarted = Trust::open(dir, "h", TOKEN, false).unwrap();
             assert!(other.requested_by(&restarted).await.contains("by TLS"));
             other.enable_tls();
             assert!(other.requested_by(&restarted).await.contains("pinned CA"));
@@ -229,7 +234,8 @@ mod tests {
     #[test]
     fn an_agent_that_was_down_takes_only_a_proven_ca_and_sends_no_token_before() {
         run(async |dir| {
-            let (stranger, cloud) = (Mock::start("another").await, Mock::start(TOKEN).await);
+            let stranger = Mock::start("another").await;
+            let cloud = Mock::start(TOKEN).await;
             let trust = Trust::open(dir, "h", TOKEN, true).unwrap();
             assert!(cloud.requested_by(&trust).await.contains("has no TLS"));
             let trust = Trust::open(dir, "h", TOKEN, false).unwrap();
@@ -244,7 +250,8 @@ mod tests {
     #[test]
     fn a_join_token_pins_the_ca_from_the_first_request_on() {
         run(async |dir| {
-            let (plain, cloud) = (Mock::start(TOKEN).await, Mock::start(TOKEN).await);
+            let plain = Mock::start(TOKEN).await;
+            let cloud = Mock::start(TOKEN).await;
             let trust =
                 Trust::open(dir, "h", &token::new(TOKEN, Some(&cloud.enable_tls().into())), false).unwrap();
             assert!(plain.requested_by(&trust).await.contains("by TLS"));

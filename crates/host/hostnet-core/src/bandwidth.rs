@@ -14,8 +14,8 @@ const BURST_MAX: u64 = 2_000_000_000;
 
 fn statement(limit: Limit) -> String {
     let bytes = |kilobits: u32| u64::from(kilobits) * 125;
-    let (rate, burst) =
-        (bytes(limit.kbps).min(RATE_MAX), bytes(limit.burst_kbits).clamp(BURST_MIN, BURST_MAX));
+    let rate = bytes(limit.kbps).min(RATE_MAX);
+    let burst = bytes(limit.burst_kbits).clamp(BURST_MIN, BURST_MAX);
     format!("limit rate over {rate} bytes/second burst {burst} bytes drop")
 }
 

@@ -15,7 +15,8 @@ fn differing<T>(
 ) -> BTreeSet<&String> {
     // Plans are sorted, so most of a change's neighbours go without a search.
     let front = old.iter().zip(new).take_while(|(a, b)| is_same(a, b)).count();
-    let (old, new) = (&old[front..], &new[front..]);
+    let old = &old[front..];
+    let new = &new[front..];
     let back = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| is_same(a, b)).count();
     let mut left: BTreeMap<&String, &T> =
         old[..old.len() - back].iter().map(|item| (id(item), item)).collect();
@@ -35,7 +36,8 @@ pub fn changed_networks<'a>(old: &'a Plan, new: &'a Plan) -> BTreeSet<&'a String
 fn ports<'a>(old: &'a Plan, new: &'a Plan) -> BTreeSet<&'a String> {
     let mut ids = differing([&old.ports, &new.ports], |p| &p.id, Port::eq);
     ids.extend(differing([&old.multi_queue, &new.multi_queue], |id| id, String::eq));
-    let (networks, mut covered) = (changed_networks(old, new), BTreeSet::new());
+    let networks = changed_networks(old, new);
+    let mut covered = BTreeSet::new();
     // A port with a second binding changes what the tunnel has for its MAC address.
     let remote = [old, new].into_iter().flat_map(|plan| &plan.networks).flat_map(|n| &n.remote);
     let remote: BTreeSet<&String> = remote.map(|r| &r.mac).collect();
@@ -70,7 +72,8 @@ fn own_members(group: &Group, other: &Plan) -> Group {
 
 /// The old and the new plan with only what differs, and what that refers to.
 pub fn narrow(old: &Plan, new: &Plan) -> [Plan; 2] {
-    let (ports, groups) = (ports(old, new), groups(old, new));
+    let ports = ports(old, new);
+    let groups = groups(old, new);
     let [old_ports, new_ports] =
         [old, new].map(|plan| plan.ports.iter().filter(|p| ports.contains(&p.id)).collect::<Vec<_>>());
     let changed = [old, new].into_iter().flat_map(|plan| &plan.groups).filter(|g| groups.contains(&g.id));

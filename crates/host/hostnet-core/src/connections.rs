@@ -33,8 +33,10 @@ pub fn read(set: &str, listing: &Value) -> Vec<Connection> {
         let end = |at: usize| {
             Some(SocketAddr::new(key[at].as_str()?.parse().ok()?, key[at + 1].as_u64()?.try_into().ok()?))
         };
-        let (protocol, seconds) = (key[0].as_u64()?, entry["elem"]["expires"].as_u64()?);
-        let (protocol, seconds) = (protocol.try_into().ok()?, seconds.try_into().ok()?);
+        let protocol = key[0].as_u64()?;
+        let seconds = entry["elem"]["expires"].as_u64()?;
+        let protocol = protocol.try_into().ok()?;
+        let seconds = seconds.try_into().ok()?;
         Some(Connection { set: set.to_owned(), protocol, from: end(1)?, to: end(3)?, seconds })
     };
     let objects = listing["nftables"].as_array().into_iter().flatten();

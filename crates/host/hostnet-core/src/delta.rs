@@ -143,7 +143,8 @@ impl Delta {
     /// The transaction, out of the notifications that [`Delta::source`] has caused. It begins as
     /// [`crate::notices::signature`] does.
     pub fn batch(&self, tag: &str, notifications: &[u8]) -> Vec<u8> {
-        let (mut batch, signature) = (Batch::default(), netlink::text(&signature_table(tag)));
+        let mut batch = Batch::default();
+        let signature = netlink::text(&signature_table(tag));
         for kind in [NEW_TABLE, DELETE_TABLE] {
             batch.add(kind, [(TABLE, &signature[..])]);
         }

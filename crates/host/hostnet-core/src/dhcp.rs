@@ -212,7 +212,8 @@ pub fn samples() -> Vec<Vec<u8>> {
         m.encode(&mut Encoder::new(&mut bytes)).expect("a sample can be encoded");
         bytes
     };
-    let (own, other) = (Ipv4Addr::new(10, 0, 0, 5), Ipv4Addr::new(10, 9, 0, 5));
+    let own = Ipv4Addr::new(10, 0, 0, 5);
+    let other = Ipv4Addr::new(10, 9, 0, 5);
     vec![
         one(MessageType::Discover, None),
         one(MessageType::Request, Some(own)),
@@ -270,7 +271,8 @@ mod tests {
 
     #[test]
     fn no_length_of_an_option_causes_a_panic() {
-        let ((network, ports), discover) = (sample_network(), samples().remove(0));
+        let (network, ports) = sample_network();
+        let discover = samples().remove(0);
         for (code, len) in (0..=255).flat_map(|code| (0..6).map(move |len| (code, len))) {
             let packet = [&discover[..240], &[code, len], &vec![0; len.into()], &discover[240..]].concat();
             let reply = answer(&network, &ports, &packet);

@@ -88,7 +88,8 @@ fn is_reserved(code: u16, is_v6: bool) -> bool {
 
 fn lookup(name: &str, is_v6: bool) -> Option<(u16, Format)> {
     let name = name.strip_prefix(if is_v6 { "option6:" } else { "option:" }).unwrap_or(name);
-    let (table, number) = (if is_v6 { V6 } else { V4 }, name.parse::<u16>().ok());
+    let table = if is_v6 { V6 } else { V4 };
+    let number = name.parse::<u16>().ok();
     let known =
         table.iter().find(|(known, code, _)| known.eq_ignore_ascii_case(name) || number == Some(*code));
     let numbered = number.filter(|code| !is_reserved(*code, is_v6)).map(|code| (code, Guessed));

@@ -39,7 +39,8 @@ fn labelled_address(network: &Network, label: &str) -> Option<IpAddr> {
 /// The name of a message's only question in lower case, its type, and where it ends.
 fn question(message: &[u8]) -> Option<(String, u16, usize)> {
     let is_query = message.get(2)? & 0xf8 == 0 && message.get(4..6)? == [0, 1];
-    let (mut labels, mut at) = (Vec::new(), HEADER);
+    let mut labels = Vec::new();
+    let mut at = HEADER;
     while let length @ 1.. = usize::from(*message.get(at)?) {
         let label = str::from_utf8(message.get(at + 1..=at + length)?).ok()?.to_ascii_lowercase();
         labels.push(Some(label).filter(|label| is_label(label))?);
@@ -83,11 +84,13 @@ fn records(network: &Network, name: &str, kind: u16) -> Option<Vec<Vec<u8>>> {
 /// The response to a message that asks for a port's name or address.
 pub fn answer(network: &Network, message: &[u8]) -> Option<Vec<u8>> {
     let (name, kind, end) = question(message)?;
-    let (records, mut out) = (records(network, &name, kind)?, message[..end].to_vec());
+    let records = records(network, &name, kind)?;
+    let mut out = message[..end].to_vec();
     // A response with authority, which repeats the wish for recursion and offers it.
     out[2..HEADER].copy_from_slice(&[0x84 | message[2] & 1, 0x80, 0, 1, 0, 0, 0, 0, 0, 0]);
     for data in records {
-        let (question, length) = ([0xc0, HEADER as u8], (data.len() as u16).to_be_bytes());
+        let question = [0xc0, HEADER as u8];
+        let length = (data.len() as u16).to_be_bytes();
         let record =
             [&question[..], &kind.to_be_bytes(), &INTERNET, &TTL_SECONDS.to_be_bytes(), &length, &data]
                 .concat();

@@ -20,6 +20,7 @@ pub fn tables(tag: &str, plan: &Plan) -> [Table; 3] {
 
 /// The text for `nft` that replaces all tables but those of connections, in one step.
 pub fn text(tag: &str, plan: &Plan) -> String {
-    let (filters, receiver) = (filters(tag, plan), tunnels::receiver(tag, plan));
+    let filters = filters(tag, plan);
+    let receiver = tunnels::receiver(tag, plan);
     format!("table bridge {tag}\ndelete table bridge {tag}\n{filters}{receiver}")
 }

@@ -135,7 +135,8 @@ fn recall(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<Stri
 
 /// Tracks a packet that the filters have accepted. An `update` of a full set ends its rule.
 fn remember(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<String> {
-    let (sets, reply) = (Sets::new(opposite(side), version, tap), reply_key(ip, ""));
+    let sets = Sets::new(opposite(side), version, tap);
+    let reply = reply_key(ip, "");
     let mut rules = vec![
         format!("ether type {ip} {IS_CLOSING} {reply} @{} {}", sets.known, sets.close(&reply)),
         format!("{} return", marks::none(side.by_rule)),
@@ -145,7 +146,9 @@ fn remember(Family { version, ip, .. }: Family, side: Side, tap: &str) -> Vec<St
         rules
             .extend(LOOKUPS.map(|(p, mask)| format!("{p} meta l4proto . th sport{mask} @{overflow} return")));
     }
-    let (sets, key, portless) = (Sets::new(side, version, tap), key(ip, ""), key(ip, NO_PORT));
+    let sets = Sets::new(side, version, tap);
+    let portless = key(ip, NO_PORT);
+    let key = key(ip, "");
     let Sets { opening, known, closing } = &sets;
     let track =
         |set: &str, key: &str, timeout: &str| format!("update @{set} {{ {key} timeout {timeout} }} return");
@@ -197,7 +200,8 @@ fn sets(family: Family, tap: &str) -> Vec<(String, String)> {
 
 /// The table of a plan's connections.
 pub fn tracking(family: Family, tag: &str, plan: &Plan) -> Table {
-    let (mut table, taps) = (Table::new(&family.table(tag)), taps(plan));
+    let mut table = Table::new(&family.table(tag));
+    let taps = taps(plan);
     for tap in &taps {
         for (name, kind) in sets(family, tap) {
             table.set(
@@ -253,7 +257,8 @@ pub fn flows(tag: &str, plan: &Plan) -> String {
 /// The text that removes the sets and chains which [`flows`] no longer uses. `listing` is the output of
 /// `nft --terse list sets bridge`.
 pub fn prune(tag: &str, plan: &Plan, listing: &str) -> String {
-    let (mut chains, mut unused) = (String::new(), String::new());
+    let mut chains = String::new();
+    let mut unused = String::new();
     for family in FAMILIES {
         let table = family.table(tag);
         let head = format!("table bridge {table} {{");

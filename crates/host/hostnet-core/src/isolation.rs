@@ -31,7 +31,8 @@ pub fn rules(table: &mut Table, plan: &Plan) {
         return;
     }
     let own: BTreeSet<String> = plan.networks.iter().map(|n| names::bridge(&n.id)).collect();
-    let (services, taps) = (names::services(""), names::tap(""));
+    let services = names::services("");
+    let taps = names::tap("");
     let objects = desired_objects(plan, &table.name);
     let plugged = objects.iter().filter_map(|object| object.host_device().zip(object.bridge()));
     let isolated = plugged.filter(|(name, bridge)| own.contains(*bridge) || name.starts_with(&services));

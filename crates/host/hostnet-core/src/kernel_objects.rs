@@ -373,7 +373,9 @@ pub fn desired_objects(plan: &Plan, tag: &str) -> BTreeSet<KernelObject> {
             let forwarded = r.forwardings.iter().map(|f| IpAddr::V4(*f.external.ip()));
             for address in r.floating.iter().map(|(address, _)| *address).chain(forwarded) {
                 let address = IpNet::from(address);
-                let (netns, device, mac) = (netns.clone(), device.clone(), e.interface.mac.clone());
+                let netns = netns.clone();
+                let device = device.clone();
+                let mac = e.interface.mac.clone();
                 all.insert(KernelObject::Address { netns, device, mac, address });
             }
             for via in &e.via {
@@ -430,16 +432,19 @@ fn moving<'a>(plan: &'a Plan, n: &'a Network) -> BTreeSet<&'a str> {
 }
 
 fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>) {
-    let (bridge, mtu) = (bridge_of(n), n.mtu);
+    let bridge = bridge_of(n);
+    let mtu = n.mtu;
     if !matches!(n.wire, Wire::Bridge(_)) {
         all.insert(KernelObject::Bridge { name: bridge.clone(), mtu });
     }
     if let Wire::Vlan(parent, id) = &n.wire {
-        let (name, parent) = (names::vlan(&n.id), parent.clone());
+        let name = names::vlan(&n.id);
+        let parent = parent.clone();
         all.insert(KernelObject::Vlan { name, bridge: bridge.clone(), mtu, parent, id: *id });
     }
     if let (Wire::Vxlan(vxlan), Some(local)) = (&n.wire, plan.address) {
-        let (name, flooding) = (names::tunnel(&n.id), plan.flooding);
+        let name = names::tunnel(&n.id);
+        let flooding = plan.flooding;
         let has_v6 = n.subnets.iter().any(|s| s.cidr.addr().is_ipv6());
         let moving = moving(plan, n);
         for r in &n.remote {
@@ -453,7 +458,8 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
             }
             let link_local = mac::bytes(&r.mac).filter(|_| has_v6).map(|m| mac::link_local(m).into());
             for address in r.ips.iter().copied().chain(link_local) {
-                let (device, mac) = (name.clone(), r.mac.clone());
+                let device = name.clone();
+                let mac = r.mac.clone();
                 all.insert(KernelObject::Neighbour { netns: String::new(), device, address, mac });
             }
         }
@@ -470,7 +476,8 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
     if guests.is_empty() {
         return;
     }
-    let (netns, inner) = (names::services_netns(tag, &n.id), names::SERVICES_INNER.to_owned());
+    let netns = names::services_netns(tag, &n.id);
+    let inner = names::SERVICES_INNER.to_owned();
     all.insert(KernelObject::Namespace(netns.clone()));
     all.insert(KernelObject::Address {
         netns: netns.clone(),
@@ -479,11 +486,13 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
         address: IpNet::from(IpAddr::V4(SERVICES)),
     });
     for s in &n.subnets {
-        let (netns, device) = (netns.clone(), inner.clone());
+        let netns = netns.clone();
+        let device = inner.clone();
         all.insert(KernelObject::Route { netns, to: s.cidr.trunc(), via: None, device });
     }
     for p in guests {
-        let (name, bridge) = (names::tap(&p.id), bridge.clone());
+        let name = names::tap(&p.id);
+        let bridge = bridge.clone();
         all.insert(match &p.subport {
             Some(subport) => KernelObject::Vlan {
                 name,
@@ -495,7 +504,9 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<KernelObject>
             None => KernelObject::Tap { name, bridge, mtu, multi_queue: plan.multi_queue.contains(&p.id) },
         });
         for address in &p.ips {
-            let (netns, device, mac) = (netns.clone(), inner.clone(), p.mac.clone());
+            let netns = netns.clone();
+            let device = inner.clone();
+            let mac = p.mac.clone();
             all.insert(KernelObject::Neighbour { netns, device, address: *address, mac });
         }
     }
@@ -509,10 +520,14 @@ fn add_interface(plan: &Plan, l: &RouterInterface, netns: &str, all: &mut BTreeS
     let Some(n) = plan.networks.iter().find(|n| n.id == l.network) else { return };
     let inner = names::router_inner_veth(&l.port);
     for address in &l.ips {
-        let (netns, device, mac) = (netns.to_owned(), inner.clone(), l.mac.clone());
+        let netns = netns.to_owned();
+        let device = inner.clone();
+        let mac = l.mac.clone();
         all.insert(KernelObject::Address { netns, device, mac, address: *address });
     }
-    let (name, mac, netns) = (names::router_veth(&l.port), l.mac.clone(), netns.to_owned());
+    let name = names::router_veth(&l.port);
+    let mac = l.mac.clone();
+    let netns = netns.to_owned();
     all.insert(KernelObject::Veth { name, bridge: bridge_of(n), mtu: n.mtu, netns, inner, mac });
 }
 
@@ -603,7 +618,9 @@ mod tests {
 
     #[test]
     fn a_port_with_two_bindings_is_flooded_to_both_and_pinned_to_neither() {
-        let (before, mut third, mut source) = (plan(1450, true), plan(1450, true), plan(1450, true));
+        let before = plan(1450, true);
+        let mut third = plan(1450, true);
+        let mut source = plan(1450, true);
         let mut binding = before.networks[0].remote[0].clone();
         binding.host = [192, 0, 2, 3].into();
         third.networks[0].remote.push(binding.clone());

@@ -30,7 +30,8 @@ pub fn nat(tag: &str, r: &Router) -> String {
         line(&format!("dnat ip to ip daddr map {{ {to} }}"));
     }
     for Forwarding { protocol, external, internal } in &r.forwardings {
-        let (address, port) = (external.ip(), external.port());
+        let address = external.ip();
+        let port = external.port();
         line(&format!("ip daddr {address} meta l4proto {protocol} th dport {port} dnat ip to {internal}"));
     }
     line("}\nchain forward {\ntype filter hook forward priority 0; policy accept;");

@@ -110,7 +110,8 @@ impl Batch {
         family: [u8; 4],
         attributes: impl Iterator<Item = (u16, &'a [u8])>,
     ) {
-        let (start, bytes) = (self.bytes.len(), &mut self.bytes);
+        let start = self.bytes.len();
+        let bytes = &mut self.bytes;
         self.count += 1;
         bytes.extend(
             [

@@ -47,7 +47,9 @@ pub fn objects(
         .filter_map(|l| Some((l["ifname"].as_str()?, l)))
         .collect();
     for (name, l) in &ours {
-        let (name, bridge, mtu) = ((*name).to_owned(), text(l, "master"), number(l, "mtu"));
+        let name = (*name).to_owned();
+        let bridge = text(l, "master");
+        let mtu = number(l, "mtu");
         let info = &l["linkinfo"];
         match info["info_kind"].as_str() {
             Some("vlan") => {
@@ -81,7 +83,8 @@ pub fn objects(
             .filter(|n| matches!(n, KernelObject::Neighbour { device, .. } if tunnels.contains(device))),
     );
     for s in list(stations) {
-        let (device, mac) = (text(s, "ifname"), text(s, "mac"));
+        let device = text(s, "ifname");
+        let mac = text(s, "mac");
         // What a tunnel or a bridge has learned by itself has neither of these states.
         if let Some(host) =
             address(s, "dst").filter(|_| tunnels.contains(&device) && s["state"] == "permanent")
@@ -97,9 +100,12 @@ pub fn objects(
     for (netns, observed) in namespaces {
         all.insert(KernelObject::Namespace(netns.clone()));
         for l in list(&observed.links) {
-            let (inner, name) = (text(l, "ifname"), text(l, "ifalias"));
+            let inner = text(l, "ifname");
+            let name = text(l, "ifalias");
             if let Some(outer) = ours.get(name.as_str()) {
-                let (bridge, mtu, mac) = (text(outer, "master"), number(outer, "mtu"), text(l, "address"));
+                let bridge = text(outer, "master");
+                let mtu = number(outer, "mtu");
+                let mac = text(l, "address");
                 all.insert(KernelObject::Veth { name, bridge, mtu, netns: netns.clone(), inner, mac });
             }
         }
@@ -117,7 +123,9 @@ fn neighbours<'a>(
     observed: &'a NamespaceDump,
 ) -> impl Iterator<Item = KernelObject> + use<'a> {
     list(&observed.neighbours).filter_map(move |n| {
-        let (netns, device, mac) = (netns.to_owned(), text(n, "dev"), text(n, "lladdr"));
+        let netns = netns.to_owned();
+        let device = text(n, "dev");
+        let mac = text(n, "lladdr");
         (!mac.is_empty()).then_some(())?;
         Some(KernelObject::Neighbour { netns, device, address: address(n, "dst")?, mac })
     })
@@ -129,7 +137,9 @@ fn addresses<'a>(
     let one = move |l: &Value, a: &Value| {
         let length = u8::try_from(number(a, "prefixlen")).ok()?;
         let address = IpNet::new(address(a, "local")?, length).ok()?;
-        let (netns, device, mac) = (netns.to_owned(), text(l, "ifname"), text(l, "address"));
+        let netns = netns.to_owned();
+        let device = text(l, "ifname");
+        let mac = text(l, "address");
         Some(KernelObject::Address { netns, device, mac, address })
     };
     let links = list(&observed.addresses).filter(|l| l["ifname"] != "lo");

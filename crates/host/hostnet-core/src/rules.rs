@@ -109,7 +109,8 @@ fn hooks(table: &mut Table, plan: &Plan) {
             table.chain(format!("{name}-{at}"), [hook(at, priority)].into_iter().chain(lines));
         }
         for side in marks::sides(at) {
-            let (name, device) = (side.name, side.device);
+            let name = side.name;
+            let device = side.device;
             let lines = [
                 // Not 0: that is the priority of `br_netfilter`, and Linux then skips other chains that have
                 // it.
@@ -165,11 +166,13 @@ fn shown(net: &IpNet) -> String {
 
 /// The filter of what a guest sends. Only IP packets from its own addresses go on, to [`sent`].
 fn from(p: &Port) -> Vec<String> {
-    let (mut lines, identities) = (Vec::new(), identities(p));
+    let mut lines = Vec::new();
+    let identities = identities(p);
     for (mac, nets) in &identities {
         // Before it has an address, a guest sends as `::`.
         for net in nets.iter().chain([&IpNet::from(IpAddr::V6(Ipv6Addr::UNSPECIFIED))]) {
-            let (ip, next) = (if net.addr().is_ipv6() { "ip6" } else { "ip" }, chain("sent", &p.id));
+            let ip = if net.addr().is_ipv6() { "ip6" } else { "ip" };
+            let next = chain("sent", &p.id);
             lines.push(format!("ether saddr {mac} ether type {ip} {ip} saddr {} goto {next}", shown(net)));
         }
     }
@@ -214,7 +217,8 @@ fn by_groups(p: &Port, side: Side, direction: &str) -> Vec<String> {
 
 /// One rule of a group.
 fn allowed(r: &Rule) -> String {
-    let (ip, side) = (if r.is_v6 { "ip6" } else { "ip" }, if r.ingress { "saddr" } else { "daddr" });
+    let ip = if r.is_v6 { "ip6" } else { "ip" };
+    let side = if r.ingress { "saddr" } else { "daddr" };
     let mut words = vec![format!("ether type {ip}")];
     // (Clients write `icmp` for both.)
     let protocol = r.protocol.map(|p| if r.is_v6 && p == 1 { 58 } else { p });

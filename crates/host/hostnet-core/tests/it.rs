@@ -137,7 +137,10 @@ prop_compose! {
 prop_compose! {
     fn rule()(ingress in any::<bool>(), is_v6 in any::<bool>(), protocol in any::<Option<u8>>(),
               remote in prop::option::of(0..6_u8)) -> Rule {
-        let (min, max, prefix, remote) = (None, None, None, remote.map(id));
+        let min = None;
+        let max = None;
+        let prefix = None;
+        let remote = remote.map(id);
         Rule { ingress, is_v6, protocol, min, max, prefix, remote }
     }
 }
@@ -176,7 +179,8 @@ proptest! {
         let is_bad = |p: &Port| is_bad_port(p) || p.up && has_rules(&plan) && p.groups.contains(&id(bad_group));
         let mut quarantine = Quarantine::default();
         quarantine.search(&plan, |plan| Ok::<_, ()>(is_refused(plan).then(String::new))).unwrap();
-        let (rest, refused) = (quarantine.apply(&plan), quarantine.faults());
+        let rest = quarantine.apply(&plan);
+        let refused = quarantine.faults();
         prop_assert!(!is_refused(&rest));
         let bad: Vec<&String> = plan.ports.iter().filter(|p| is_bad(p)).map(|p| &p.id).collect();
         prop_assert_eq!(refused.keys().collect::<Vec<_>>(), bad);
@@ -201,7 +205,8 @@ proptest! {
     /// The second plan takes some ports and groups from another one, or loses them.
     #[test]
     fn narrowed_plans_differ_as_the_whole_ones_do(old in plans(), other in plans(), mask in any::<u32>(), members in any::<[u8; 8]>()) {
-        let (mut old, mut new) = (old.clone(), old);
+        let mut new = old;
+        let mut old = old.clone();
         let is_set = |bit: usize| mask >> bit & 1 == 1;
         let mut bits = 0..;
         new.ports.retain(|p| !is_set(bits.next().unwrap()) && other.ports.iter().all(|o| o.id != p.id));
@@ -243,7 +248,8 @@ proptest! {
         let text = filters::text(TAG, &plan);
         prop_assert!(!text.contains("priority 0;"), "br_netfilter would skip that chain");
         for p in &plan.ports {
-            let (short, tap) = (&p.id[..11], names::tap(&p.id));
+            let short = &p.id[..11];
+            let tap = names::tap(&p.id);
             for direction in ["from", "to"] {
                 let entry = format!("\"{tap}\" : jump {direction}-{short}");
                 prop_assert!(text.contains(&entry), "{}", entry);

@@ -152,7 +152,8 @@ impl Firewall {
         let open = Arc::new(open);
         (loaded.plan, loaded.saved) = (Some(open.clone()), String::new());
         if let Some(file) = &self.file {
-            let (tag, nat_bridge) = (tag.clone(), loaded.nat_bridge.clone());
+            let tag = tag.clone();
+            let nat_bridge = loaded.nat_bridge.clone();
             file.replace(move || filters::text(&tag, &open) + &flows::flows(&tag, &open) + &nat_bridge);
         }
         Ok(self.quarantine.faults())
@@ -161,7 +162,8 @@ impl Firewall {
     /// Keeps the tables in force from now on, as long as this value lives.
     pub fn watch(&mut self, watch: Watch) -> Result<(), Failure> {
         let failed = |source| Failure::Program { program: "nft", source };
-        let (tag, bridge) = (self.tag.clone(), watch.nat_bridge.as_ref());
+        let tag = self.tag.clone();
+        let bridge = watch.nat_bridge.as_ref();
         // With our pid, because the tables of an earlier process may still be on their way out.
         let guard = guard::guard(&format!("{tag}-guard{}", std::process::id()), bridge);
         self.guard = Some(Guard::start(guard).map_err(failed)?);
@@ -183,7 +185,8 @@ impl Firewall {
         let mut tables = vec![tag.clone(), tunnels::table(&tag)];
         tables.extend(flows::FAMILIES.map(|family| family.table(&tag)));
         tables.extend(bridge.map(|bridge| bridge.name().to_owned()));
-        let (notices, loaded) = (Notices::new(&tag, tables), Arc::downgrade(&self.loaded));
+        let notices = Notices::new(&tag, tables);
+        let loaded = Arc::downgrade(&self.loaded);
         let thread = thread::Builder::new().name("firewall".to_owned());
         thread.spawn(move || follow(&socket, notices, &tag, &loaded)).map_err(failed)?;
         self.file = watch.file.map(Saved::new).transpose().map_err(failed)?;
@@ -206,7 +209,8 @@ impl Firewall {
 /// Waits until another program has changed our tables, and reads the notifications that wait behind that.
 /// Lost notifications count as a change.
 fn await_change(socket: &OwnedFd, notices: &mut Notices) -> io::Result<()> {
-    let (mut datagram, mut is_changed) = (vec![0; DATAGRAM], false);
+    let mut datagram = vec![0; DATAGRAM];
+    let mut is_changed = false;
     loop {
         let flags = if is_changed { RecvFlags::DONTWAIT } else { RecvFlags::empty() };
         match net::recv(socket, &mut datagram[..], flags) {

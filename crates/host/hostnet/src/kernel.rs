@@ -79,7 +79,10 @@ fn read_netns(name: &str) -> Result<NamespaceDump, Failure> {
     let lines = "link show\naddress show\nneigh show nud permanent\nroute show proto static\n";
     let mut outputs = query_ip(name, &[], lines)?.into_iter();
     let mut next = || outputs.next().unwrap_or_default();
-    let (links, addresses, neighbours, v4) = (next(), next(), next(), next());
+    let links = next();
+    let addresses = next();
+    let neighbours = next();
+    let v4 = next();
     let v6 = if name.is_empty() {
         Value::Null
     } else {
@@ -91,7 +94,8 @@ fn read_netns(name: &str) -> Result<NamespaceDump, Failure> {
 /// Runs lines of one program and namespace.
 fn run_batch(lines: &[Line], flags: &[&str], ignores_errors: bool) -> Result<String, Failure> {
     let text: String = lines.iter().map(|l| format!("{}\n", l.text)).collect();
-    let (program, netns) = (if lines[0].is_bridge { "bridge" } else { "ip" }, lines[0].netns.as_str());
+    let program = if lines[0].is_bridge { "bridge" } else { "ip" };
+    let netns = lines[0].netns.as_str();
     let args = if netns.is_empty() { flags.to_vec() } else { [&["-n", netns], flags].concat() };
     run(program, &args, &text, ignores_errors)
 }
@@ -197,11 +201,14 @@ impl Kernel {
         if let Some(name) = plan.invalid_name() {
             return Err(Failure::Name(name));
         }
-        let (mut desired, mut host) = (devices::supported(desired_objects(plan, &self.tag)), read_netns("")?);
+        let mut desired = devices::supported(desired_objects(plan, &self.tag));
+        let mut host = read_netns("")?;
         self.refused = uplinks::refused(plan, &host.links);
         let unsafe_uplinks = uplinks::protect(plan, &self.refused, &mut desired);
         self.filters.retain(|netns, _| desired.contains(&KernelObject::Namespace(netns.clone())));
-        let (mut faults, mut errors, mut left) = (Faults::new(), Errors::new(), Vec::new());
+        let mut faults = Faults::new();
+        let mut errors = Errors::new();
+        let mut left = Vec::new();
         for round in 0..=ROUNDS {
             devices::isolate(&desired);
             if round > 0 {
@@ -251,7 +258,8 @@ impl Kernel {
             return false;
         }
         let [before, after] = [&old, &new].map(|plan| devices::supported(desired_objects(plan, &self.tag)));
-        let (gone, added) = (&before - &after, &after - &before);
+        let gone = &before - &after;
+        let added = &after - &before;
         let is_of_port = |object: &KernelObject| match object {
             // A tap that is made anew loses its subports.
             KernelObject::Tap { name, .. } => {
@@ -305,7 +313,8 @@ impl Kernel {
     /// Puts a router's filters in force, if they are not. If they are refused, it forwards nothing, and the
     /// reason is returned.
     fn filter(&mut self, router: &Router) -> Option<String> {
-        let (netns, text) = (names::router_netns(&self.tag, &router.id), nat::nat(&self.tag, router));
+        let netns = names::router_netns(&self.tag, &router.id);
+        let text = nat::nat(&self.tag, router);
         let known = self.filters.get(&netns);
         if let Some((_, reason)) = known.filter(|(old, _)| *old == text) {
             return reason.clone();

@@ -37,7 +37,8 @@ pub fn subscribe() -> io::Result<OwnedFd> {
 
 /// All that waits. The kernel has queued a transaction's messages before its sender goes on.
 pub fn drain(socket: &OwnedFd) -> io::Result<Vec<u8>> {
-    let (mut all, mut datagram) = (Vec::new(), vec![0; DATAGRAM]);
+    let mut all = Vec::new();
+    let mut datagram = vec![0; DATAGRAM];
     loop {
         match net::recv(socket, &mut datagram[..], RecvFlags::DONTWAIT) {
             Ok((length, _)) => all.extend_from_slice(&datagram[..length]),

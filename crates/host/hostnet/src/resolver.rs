@@ -84,7 +84,8 @@ async fn query_by_udp(question: Vec<u8>, to: SocketAddr) -> Option<Vec<u8>> {
 
 /// Serves questions by UDP until it is dropped.
 pub async fn forward(guests: UdpSocket, own: OwnNames) {
-    let (guests, permits) = (Rc::new(guests), Arc::new(Semaphore::new(AT_ONCE)));
+    let guests = Rc::new(guests);
+    let permits = Arc::new(Semaphore::new(AT_ONCE));
     let mut question = vec![0; BYTES_MAX];
     loop {
         let Ok((n, from)) = guests.recv_from(&mut question).await else { continue };
@@ -93,7 +94,8 @@ pub async fn forward(guests: UdpSocket, own: OwnNames) {
             continue;
         }
         let Ok(permit) = permits.clone().try_acquire_owned() else { continue };
-        let (guests, question) = (guests.clone(), question[..n].to_vec());
+        let guests = guests.clone();
+        let question = question[..n].to_vec();
         tokio::task::spawn_local(async move {
             let query = |server| query_by_udp(question.clone(), server);
             if let Some(answer) = first_response(upstream_servers(), query).await {

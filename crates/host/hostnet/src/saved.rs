@@ -25,8 +25,10 @@ pub struct Saved {
 
 impl Saved {
     pub fn new(path: PathBuf) -> io::Result<Saved> {
-        let ((jobs, queue), changes) = (mpsc::channel(), Arc::<Mutex<u64>>::default());
-        let (file, latest) = (path.clone(), changes.clone());
+        let (jobs, queue) = mpsc::channel();
+        let changes = Arc::<Mutex<u64>>::default();
+        let file = path.clone();
+        let latest = changes.clone();
         let thread =
             thread::Builder::new().name("saver".to_owned()).spawn(move || serve(&file, &latest, &queue))?;
         Ok(Saved { path, changes, writer: Some((jobs, thread)) })

@@ -169,7 +169,8 @@ impl Services {
 
     /// Opens a network's sockets, unless it has some on the device as it is now.
     fn serve(&mut self, network: &Network) -> io::Result<()> {
-        let (id, advertisement) = (&network.id, announce::announcement(network));
+        let id = &network.id;
+        let advertisement = announce::announcement(network);
         let link = Link { index: devices::index(&names::services(id))?, mtu: network.mtu };
         if let Some(running) = self.running.get(id).filter(|running| running.link == link) {
             if *running.advertisement.borrow() != advertisement {
@@ -209,7 +210,8 @@ impl Services {
         let by_udp = forward(udp(s.names)?, own.clone());
         let names_tcp =
             accept(tcp(s.names_tcp)?, move |stream, _| Some(Box::pin(relay(stream, own.clone()))));
-        let (a, b) = (context(), context());
+        let a = context();
+        let b = context();
         let mut tasks: Vec<Served> = vec![
             Box::pin(serve_dhcp(udp(s.dhcp)?, a.0, a.1)),
             Box::pin(by_udp),

@@ -38,7 +38,10 @@ fn who_you_are() -> Metadata {
 /// # Errors
 /// When the plan cannot be read, or the kernel cannot be made equal to it.
 pub fn run(args: &[String]) -> Result<()> {
-    let (mut tag, mut file, mut once, mut remove) = ("loligo".to_owned(), None, false, false);
+    let mut tag = "loligo".to_owned();
+    let mut file = None;
+    let mut once = false;
+    let mut remove = false;
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         match arg.as_str() {

@@ -145,7 +145,8 @@ mod tests {
     #[test]
     fn the_interface_is_the_one_whose_subnet_has_the_address() {
         let link = |index: u8, kind: &str, addresses: Value| {
-            let (name, mac) = (format!("if{index}"), format!("02:00:00:00:00:0{index}"));
+            let name = format!("if{index}");
+            let mac = format!("02:00:00:00:00:0{index}");
             json!({"ifindex": index, "ifname": name, "link_type": kind, "address": mac, "addr_info": addresses})
         };
         let left_over = json!({"local": "192.0.2.9", "prefixlen": 32, "dynamic": true});

@@ -85,7 +85,8 @@ macro_rules! procedures {
 }
 
 fn again<P: Procedure>(call: &[u8], answer: &[u8]) -> Result<(Vec<u8>, Vec<u8>), BadBytes> {
-    let (call, answer) = (xdr::decode::<P>(call)?, xdr::decode::<P::Answer>(answer)?);
+    let call = xdr::decode::<P>(call)?;
+    let answer = xdr::decode::<P::Answer>(answer)?;
     Ok((xdr::encode(&call).to_vec(), xdr::encode(&answer).to_vec()))
 }
 

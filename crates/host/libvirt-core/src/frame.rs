@@ -66,7 +66,8 @@ pub struct Request(Zeroizing<Vec<u8>>);
 impl Request {
     /// Of a procedure.
     pub fn of<P: Procedure>(call: &P) -> Request {
-        let (program, procedure) = (P::PROGRAM, P::NUMBER);
+        let program = P::PROGRAM;
+        let procedure = P::NUMBER;
         Request(frame(&Head { program, version: 1, procedure, kind: CALL, serial: 0, status: 0 }, call))
     }
     /// Program and procedure.

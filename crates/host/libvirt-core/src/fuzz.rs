@@ -35,7 +35,9 @@ fn busy() -> Jobs {
         value: Hidden::new(vec![1]),
         on_disk: false,
     };
-    let (target, bus, source) = ("vdb".to_owned(), "virtio".to_owned(), Source::File("new".to_owned()));
+    let target = "vdb".to_owned();
+    let bus = "virtio".to_owned();
+    let source = Source::File("new".to_owned());
     let to = Disk {
         target,
         bus,
@@ -135,7 +137,8 @@ fn bytes(hex: &str) -> Vec<u8> {
 pub fn samples() -> Vec<Vec<u8>> {
     const HEAD: usize = 24;
     let mut out = Vec::new();
-    let (mut stream, mut script) = (vec![0], vec![1]);
+    let mut stream = vec![0];
+    let mut script = vec![1];
     for line in GOLDEN.lines() {
         let parts: Vec<Vec<u8>> = line.split('\t').skip(1).map(bytes).collect();
         let [request, answer] = &parts[..] else { continue };

@@ -51,7 +51,8 @@ impl Host {
             secret: id(&self.pool),
             monitors: vec![self.monitor.clone()],
         };
-        let (target, source) = (target.to_owned(), Source::Rbd(rbd));
+        let target = target.to_owned();
+        let source = Source::Rbd(rbd);
         Disk {
             target,
             bus: "virtio".to_owned(),
@@ -119,7 +120,8 @@ impl Host {
             }
             ["detach", name, target] => VirtCommand::Detach(id(name), DeviceName::Disk((*target).to_owned())),
             ["plug", name, mac, tap] => {
-                let (mac, tap) = ((*mac).to_owned(), (*tap).to_owned());
+                let mac = (*mac).to_owned();
+                let tap = (*tap).to_owned();
                 VirtCommand::Attach(
                     id(name),
                     Box::new(Device::Interface(Interface {
@@ -180,7 +182,9 @@ fn main() -> anyhow::Result<()> {
         let line = line?;
         let words: Vec<&str> = line.split_whitespace().collect();
         if let ["contract", name, image, spare, bytes] = words[..] {
-            let (domain, disk, secret) = (host.domain(name), host.disk(image, "vdb"), host.secret());
+            let domain = host.domain(name);
+            let disk = host.disk(image, "vdb");
+            let secret = host.secret();
             let stage =
                 Stage { domain, disk, disk_bytes: bytes.parse()?, spare: host.disk(spare, "vdb"), secret };
             // The copies come first: the other walk leaves the disk larger than its spare.

@@ -141,7 +141,8 @@ impl Counters {
     /// How much a counter grew between the last two reports; what was set back says nothing.
     pub fn growth(&self, path: &str) -> Option<Reading> {
         let at = self.position(path).ok()?;
-        let (new, old) = (self.values.get(at)?, self.before.get(at)?);
+        let new = self.values.get(at)?;
+        let old = self.before.get(at)?;
         Some(Reading { value: new.value.checked_sub(old.value)?, count: new.count.checked_sub(old.count)? })
     }
     /// A counter's last value, 0 when it was not reported.
@@ -180,7 +181,8 @@ mod tests {
 
     #[test]
     fn values_come_in_the_order_of_paths() {
-        let (mut c, mut known) = (Counters::default(), Declarations::default());
+        let mut c = Counters::default();
+        let mut known = Declarations::default();
         let declare = [("b.x", 10), ("a.avg", LONG_RUN_AVG | TIME), ("c.n", 2)];
         c.take(&mut known, &report(&declare, &[7, 1, 1, 8, 9]), Utime::from_secs(100)).unwrap();
         assert_eq!((c.value("a.avg"), c.value("b.x"), c.value("c.n")), (7, 8, 9));
@@ -214,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_report_that_is_too_short_or_declares_too_much_is_an_error() {
-        let (mut c, mut known) = (Counters::default(), Declarations::default());
+        let mut c = Counters::default();
+        let mut known = Declarations::default();
         assert!(c.take(&mut known, &report(&[("a", 2), ("b", 2)], &[1]), Utime::ZERO).is_err());
         let names: Vec<String> = (0..5000).map(|n| n.to_string()).collect();
         let many: Vec<(&str, u8)> = names.iter().map(|n| (n.as_str(), 2)).collect();

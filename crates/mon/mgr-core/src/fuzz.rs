@@ -9,8 +9,8 @@ use types::Utime;
 /// Reports of a daemon, one after another: each is read or refused as a whole, and what is kept stays within
 /// its bounds.
 pub fn fuzz_reports(data: &[u8]) {
-    let (mut known, mut counters) =
-        (crate::counters::Declarations::default(), crate::counters::Counters::default());
+    let mut known = crate::counters::Declarations::default();
+    let mut counters = crate::counters::Counters::default();
     let mut rest = data;
     while let Some((len, more)) = rest.split_first_chunk::<2>() {
         let (front, more) = more.split_at(more.len().min(u16::from_le_bytes(*len).into()));

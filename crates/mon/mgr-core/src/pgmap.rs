@@ -408,7 +408,8 @@ impl PgMap {
     /// Rates of a pool.
     pub fn pool_rates(&self, pool: PoolId) -> Rates {
         if let Some(d) = &self.digest {
-            let (delta, stamp) = (d.per_pool_sum_delta.get(&pool), d.per_pool_sum_deltas_stamps.get(&pool));
+            let delta = d.per_pool_sum_delta.get(&pool);
+            let stamp = d.per_pool_sum_deltas_stamps.get(&pool);
             return delta.zip(stamp).map_or_else(Rates::default, |((p, _), over)| PgMap::growth(p, *over));
         }
         self.rate(|s| s.pools.get(&pool))

@@ -70,7 +70,8 @@ pub struct Progress {
 /// an OSD that is weighted in step by step is not an event at each step.
 fn moved_osds(old: &OsdMap, new: &OsdMap) -> (Vec<OsdId>, Vec<OsdId>) {
     let both = new.osds().filter(|o| old.exists(*o));
-    let (mut out, mut into) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut into = Vec::new();
     for o in both {
         match (old.weight_of(o), new.weight_of(o)) {
             (1.., 0) => out.push(o),
@@ -156,7 +157,8 @@ impl Progress {
             }
             let Some(then) = new.pg_to_up_acting_osds(*pg).map(|p| p.acting) else { continue };
             let set = |l: &[OsdId]| l.iter().copied().collect::<BTreeSet<OsdId>>();
-            let (was, is) = (set(&s.acting), set(&then));
+            let was = set(&s.acting);
+            let is = set(&then);
             if was == is {
                 continue;
             }
@@ -275,7 +277,8 @@ impl Progress {
     fn complete(&mut self, e: Event, failed: Option<String>, now: Utime) {
         self.dirty = true;
         let refs = e.refs();
-        let (started, finished) = (e.started.as_secs_f64(), now.as_secs_f64());
+        let started = e.started.as_secs_f64();
+        let finished = now.as_secs_f64();
         self.completed.push(Completed { id: e.id, message: e.message, refs, started, finished, failed });
     }
 

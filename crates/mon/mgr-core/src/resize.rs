@@ -120,7 +120,8 @@ fn merge(pgs: &PgMap, map: &OsdMap, id: PoolId, pool: &PgPool, out: &mut Manager
     let pair = [last, parent_seed(last)].map(|seed| PgId { pool: id, seed });
     const CLEAN: u64 = pg_state::ACTIVE | pg_state::CLEAN;
     let [source, target] = pair.map(|pg| pgs.current(pg).filter(|s| s.state & CLEAN == CLEAN));
-    let (source, target) = (source?, target?);
+    let source = source?;
+    let target = target?;
     let mon_commands = out.mon_commands.len();
     for pg in pair {
         if map.pg_upmap.contains_key(&pg) {
@@ -152,7 +153,8 @@ fn next_pgp_limit(c: &Cluster<'_>, pool: &PgPool) -> u32 {
 fn next_pgp_num(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool, budget: &mut MoveBudget) -> u32 {
     let limit = next_pgp_limit(c, pool);
     let mut trial = c.osdmap.clone();
-    let (mut reached, mut pgs_left) = (pool.pgp_num, step_max(c) as usize);
+    let mut reached = pool.pgp_num;
+    let mut pgs_left = step_max(c) as usize;
     while reached != limit && pgs_left > 0 {
         let next = if reached < limit { reached + 1 } else { reached - 1 };
         if let Some(p) = Arc::make_mut(&mut trial.pools).get_mut(&id) {
@@ -163,7 +165,8 @@ fn next_pgp_num(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool, budget:
         let seeds = (highest..pool.pg_num).step_by((highest as usize + 1).next_power_of_two());
         let copies = |seed| {
             let pg = PgId { pool: id, seed };
-            let (stat, placement) = (pgs.pgs.get(&pg)?, trial.pg_to_up_acting_osds(pg)?);
+            let stat = pgs.pgs.get(&pg)?;
+            let placement = trial.pg_to_up_acting_osds(pg)?;
             // In an erasure coded pool each position has its own shard.
             let has = |at: usize, osd| match pool.can_shift_osds() {
                 true => stat.up.contains(osd),

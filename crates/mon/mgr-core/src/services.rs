@@ -113,7 +113,8 @@ impl Services {
             };
             self.changed(now);
         }
-        let (session, entity) = (who.session, who.entity.to_owned());
+        let session = who.session;
+        let entity = who.entity.to_owned();
         let heard = DaemonStatus { session, entity, status, status_stamp: now, last_beacon: now };
         self.heard.insert(name.clone(), heard);
         true

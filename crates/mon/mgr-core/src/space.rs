@@ -78,7 +78,8 @@ pub struct PoolSpace {
 /// The space of a pool (`PGMapDigest::dump_object_stat_sum`).
 pub fn pool_space(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> PoolSpace {
     let s = pgmap.pool_stat(pool);
-    let (sum, store) = (&s.stats.sum, &s.store_stats);
+    let sum = &s.stats.sum;
+    let store = &s.store_stats;
     let (per_pool, per_pool_omap) = pgmap.counts_pools();
     // Copies that are missing take nothing.
     let there = match sum.num_object_copies {
@@ -102,7 +103,8 @@ pub fn pool_space(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> PoolSpace {
         true => (each(bytes(store.omap_allocated)), bytes(store.omap_allocated)),
         false => (bytes(sum.num_omap_bytes), bytes(sum.num_omap_bytes)),
     };
-    let (stored, used) = (data.saturating_add(omap), used_data.saturating_add(used_omap));
+    let stored = data.saturating_add(omap);
+    let used = used_data.saturating_add(used_omap);
     let raw_avail = rule_avail(pgmap, m, pool);
     let percent = if used > 0 { used as f64 / (used as f64 + raw_avail as f64) } else { 0.0 };
     PoolSpace {
@@ -178,7 +180,9 @@ fn rows<'a>(pgmap: &PgMap, m: &'a OsdMap) -> Vec<Row<'a>> {
 /// The command `df`.
 pub fn df(pgmap: &PgMap, m: &OsdMap, a: &CommandRequest) -> Answer {
     let detail = a.text("detail") == "detail";
-    let (total, classes, rows) = (pgmap.osd_sum(), by_class(pgmap, m), rows(pgmap, m));
+    let total = pgmap.osd_sum();
+    let classes = by_class(pgmap, m);
+    let rows = rows(pgmap, m);
     let mut stats = space_json(&total);
     let [all, per_pool, per_pool_omap] = pgmap.num_osds();
     stats["num_osds"] = all.into();
@@ -194,7 +198,8 @@ pub fn df(pgmap: &PgMap, m: &OsdMap, a: &CommandRequest) -> Answer {
 }
 
 fn pool_json(r: &Row<'_>, detail: bool) -> Value {
-    let (sum, space) = (&r.sum, &r.space);
+    let sum = &r.sum;
+    let space = &r.space;
     let mut s = Map::new();
     let mut add = |name: &str, v: Value| drop(s.insert(name.to_owned(), v));
     add("stored", space.stored.into());
@@ -228,7 +233,8 @@ fn pool_json(r: &Row<'_>, detail: bool) -> Value {
 }
 
 fn raw_table(total: &StoreStatfs, classes: &BTreeMap<String, StoreStatfs>) -> TextTable {
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new().column("CLASS", l, l);
     for h in ["SIZE", "AVAIL", "USED", "RAW USED", "%RAW USED"] {
         t.define(h, r, r);
@@ -248,7 +254,8 @@ fn raw_table(total: &StoreStatfs, classes: &BTreeMap<String, StoreStatfs>) -> Te
 }
 
 fn pool_table(rows: &[Row<'_>], detail: bool) -> TextTable {
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new().column("POOL", l, l);
     let few = ["ID", "PGS", "STORED", "OBJECTS", "USED", "%USED", "MAX AVAIL"];
     let all = [

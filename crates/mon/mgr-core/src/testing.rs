@@ -279,7 +279,8 @@ impl World {
             by_osd.entry(primary).or_default().insert(pg, stat);
         }
         for (osd, pg_stat) in by_osd {
-            let (session, entity) = (osd.0 as u64 + 1, format!("osd.{osd}"));
+            let session = osd.0 as u64 + 1;
+            let entity = format!("osd.{osd}");
             let open = MMgrOpen { daemon_name: osd.to_string(), ..MMgrOpen::default() };
             assert!(self.send(session, &entity, &open).0.is_some(), "it is told what to report");
             let osd_stat = OsdStat { num_osds: 1, statfs: space(osd), ..OsdStat::default() };

@@ -318,7 +318,8 @@ mod tests {
     fn shards_keep_their_positions_and_two_share_a_host_if_the_rule_says_so() {
         let mut m = map(3, 4, 128, "host");
         let crush = Arc::make_mut(&mut m.crush);
-        let (root, host) = (crush.item_id("default").unwrap(), crush.type_id("host").unwrap());
+        let root = crush.item_id("default").unwrap();
+        let host = crush.type_id("host").unwrap();
         let steps =
             [(op::TAKE, root, 0), (op::CHOOSE_INDEP, 3, host), (op::CHOOSE_INDEP, 2, 0), (op::EMIT, 0, 0)];
         let steps = steps.map(|(op, arg1, arg2)| Step { op, arg1, arg2 }).into();
@@ -340,7 +341,8 @@ mod tests {
 
     #[test]
     fn the_same_map_gives_the_same_plan() {
-        let (mut a, mut b) = (map(4, 3, 128, "host"), map(4, 3, 128, "host"));
+        let mut a = map(4, 3, 128, "host");
+        let mut b = map(4, 3, 128, "host");
         optimize(&mut a, &[PoolId(1)], LIMITS);
         optimize(&mut b, &[PoolId(1)], LIMITS);
         assert_eq!(a.pg_upmap_items, b.pg_upmap_items);

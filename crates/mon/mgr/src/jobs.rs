@@ -43,7 +43,8 @@ pub async fn run(
             directory::trash_entry(&pool(rados, &at), &id).await.map(|_| Done::Nothing)
         }
         Job::Keep { at, object, key, value } => {
-            let (key, removes) = (Bytes::from(key), value.is_none());
+            let key = Bytes::from(key);
+            let removes = value.is_none();
             let op = match value {
                 Some(value) => Op::write().omap_set(&[(key, Bytes::from(value))].into()),
                 None => Op::write().omap_remove(&[key].into()),
@@ -112,8 +113,9 @@ async fn read_pool(rados: &Local, id: PoolId) -> Result<PoolContents, Errno> {
     let pool = Pool::new(rados.clone(), id);
     let namespaces = directory::namespaces(&pool).await?;
     let schedules = texts(&pool, TRASH_SCHEDULES).await?;
-    let (mirror_schedules, mut tasks, mut mirrored) =
-        (texts(&pool, MIRROR_SCHEDULES).await?, Vec::new(), Vec::new());
+    let mirror_schedules = texts(&pool, MIRROR_SCHEDULES).await?;
+    let mut tasks = Vec::new();
+    let mut mirrored = Vec::new();
     for namespace in namespaces.iter().map(String::as_str).chain([""]) {
         let pool = pool.in_namespace(namespace.to_owned());
         tasks.extend(texts(&pool, TASKS).await?.into_values().map(|task| (namespace.to_owned(), task)));

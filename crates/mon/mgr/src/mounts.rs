@@ -84,7 +84,8 @@ pub async fn with_file_system<T>(
     const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
     let (rados, mut events) = Local::connect_for_files(conf).await.map_err(|e| e.errno())?;
     let mount = FsMount::new(rados.clone(), Session::new(&conf.name.id, &runtime::short_host(), MDS_TIMEOUT));
-    let (mut ticks, mut epoch) = (tokio::time::interval(Duration::from_secs(1)), None);
+    let mut ticks = tokio::time::interval(Duration::from_secs(1));
+    let mut epoch = None;
     let mut step = async || {
         tokio::select! {
             _ = ticks.tick() => mount.drive(|session| session.tick(rados.now())),

@@ -89,7 +89,8 @@ async fn run(
         }
     };
     reports.send(Report::At(rados.addrs()));
-    let (user, reports_of_worker) = (conf.name.id.clone(), reports.clone());
+    let user = conf.name.id.clone();
+    let reports_of_worker = reports.clone();
     let mut worker = Mounts {
         rados,
         user,
@@ -224,7 +225,9 @@ impl Mounts {
             volume.resume(Settings { max_concurrent_clones, snapshot_clone_delay });
         }
         let Some(command) = command else { return };
-        let (rados, reports, commands) = (self.rados.clone(), self.reports.clone(), self.commands.clone());
+        let rados = self.rados.clone();
+        let reports = self.reports.clone();
+        let commands = self.commands.clone();
         commands.borrow_mut().insert(command.token);
         self.rados.spawn(async move {
             let command_request = CommandRequest {

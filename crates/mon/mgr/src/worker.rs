@@ -74,7 +74,8 @@ struct RunningJobs {
 
 impl RunningJobs {
     fn begin(self: &Rc<Self>, id: JobId, job: Job) {
-        let (jobs, ends) = (self.clone(), Rc::new(Cell::new(false)));
+        let jobs = self.clone();
+        let ends = Rc::new(Cell::new(false));
         self.running.borrow_mut().insert(id, ends.clone());
         tokio::task::spawn_local(async move {
             let reported = Cell::new(0);

@@ -181,7 +181,8 @@ impl Reader<'_> {
     /// A daemon's beacon, when one is next: who, what it wants, and how many epochs it lags.
     fn beacon(&mut self) -> Option<(usize, i32, u64)> {
         let [BEACON, who, state, rest @ ..] = self.0 else { return None };
-        let (who, state) = (*who, *state);
+        let who = *who;
+        let state = *state;
         self.0 = rest;
         Some((usize::from(who & 1), i32::from(state as i8) % 17, u64::from(who >> 1) % 3))
     }
@@ -404,7 +405,8 @@ mod tests {
     /// Else the fuzzer only walks the first checks.
     #[test]
     fn samples_make_most_commands_succeed() {
-        let (mut done, mut all) = (BTreeSet::new(), BTreeSet::new());
+        let mut done = BTreeSet::new();
+        let mut all = BTreeSet::new();
         for s in samples() {
             let mut r = Reader(&s);
             let mut w = World::open_disk(disk());

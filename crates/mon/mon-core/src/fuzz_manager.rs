@@ -114,7 +114,8 @@ pub fn samples() -> Vec<Vec<u8>> {
         REPORT,
         &front(Message::new(&MMonMgrReport { gid: 4101, ..MMonMgrReport::default() }, Features::ALL)),
     );
-    let (d, most) = (piece(DIGEST, &digest(8)), piece(DIGEST, &digest(i64::MAX)));
+    let d = piece(DIGEST, &digest(8));
+    let most = piece(DIGEST, &digest(i64::MAX));
     vec![b.clone(), r.clone(), d.clone(), most.clone(), [d, b, r, most].concat()]
 }
 

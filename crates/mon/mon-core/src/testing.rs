@@ -359,7 +359,9 @@ impl World {
             false => format!(r#"{{"prefix":"{command}"}}"#),
         };
         let id = self.open(role, entity, 9100, caps);
-        let (fsid, cmd, data) = (FSID, vec![json.clone()], Bytes::new());
+        let fsid = FSID;
+        let cmd = vec![json.clone()];
+        let data = Bytes::new();
         let answer = match (role, channel) {
             (_, Channel::Tell) => {
                 self.send(id, &MCommand { fsid, cmd, data });

@@ -138,7 +138,9 @@ impl Encode for ProbeReply {
 impl Decode for ProbeReply {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("monitor seen", 1)?;
-        let (number, clock, version) = (d.u64()?, d.get()?, d.u64()?);
+        let number = d.u64()?;
+        let clock = d.get()?;
+        let version = d.u64()?;
         let store = StoreState {
             total_bytes: d.u64()?,
             avail_bytes: d.u64()?,

@@ -11,7 +11,8 @@ use std::rc::{Rc, Weak};
 /// Registers them.
 pub fn register(shell: &Rc<Shell>, process: &Process) {
     let observer = {
-        let (shell, config) = (Rc::downgrade(shell), process.config.clone());
+        let shell = Rc::downgrade(shell);
+        let config = process.config.clone();
         let tell = move |names: &[String]| {
             names.iter().for_each(|n| tell_core(&shell, &config, n));
             Ok(())

@@ -26,7 +26,8 @@ impl Counters {
     pub fn new(logged: &Average) -> Counters {
         let registry = PerfCounters::new();
         registry.show("paxos", "begin_bytes", "Data in transaction on begin", logged);
-        let (gauge, counter) = (|n, t| registry.gauge("mon", n, t), |n, t| registry.counter("mon", n, t));
+        let gauge = |n, t| registry.gauge("mon", n, t);
+        let counter = |n, t| registry.counter("mon", n, t);
         Counters {
             sessions: gauge("num_sessions", "Open sessions"),
             added: counter("session_add", "Created sessions"),

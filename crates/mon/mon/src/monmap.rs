@@ -15,7 +15,8 @@ use types::monmap::MonMap;
 fn stored_map(opened: &mut Opened) -> anyhow::Result<StoredMonMap> {
     let mut unapplied = Vec::new();
     for entry in &opened.loaded.entries {
-        let ((index, _), data) = (quorum::decode_entry(entry)?, quorum::entry_data(entry)?);
+        let (index, _) = quorum::decode_entry(entry)?;
+        let data = quorum::entry_data(entry)?;
         if index > opened.loaded.applied && !data.is_empty() {
             unapplied.push(Proposal::from_bytes(&data).with_context(|| format!("entry {index} of the log"))?);
         }

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 
 /// Opens and locks the monitor's store.
 pub fn open_store(config: &Config) -> anyhow::Result<Store> {
-    let (name, data) = (&config.identity().id, PathBuf::from(config.str("mon_data")));
+    let name = &config.identity().id;
+    let data = PathBuf::from(config.str("mon_data"));
     if matches!(data.join("store.db").try_exists(), Ok(false)) {
         bail!("mon.{name} has no store: run with --mkfs first");
     }

@@ -263,7 +263,8 @@ impl Shell {
 
     /// A worker logs in at these monitors, with its own key.
     fn worker_conf(&self, user: &str) -> anyhow::Result<Conf> {
-        let (core, process) = (self.core(), self.process.get().context("the process has just begun")?);
+        let core = self.core();
+        let process = self.process.get().context("the process has just begun")?;
         let name = AuthName::parse(user).context("its name")?;
         let key = core.auth().entity(&name).context("it has no key")?.key;
         let mons: Vec<String> = core.monmap().addrs().iter().map(ToString::to_string).collect();
@@ -425,7 +426,8 @@ impl Dispatcher for Side {
             Role::Mgr => {
                 let db: Rc<dyn MonAuthDb> = Rc::new(Db(Rc::downgrade(&self.shell)));
                 let secrets = Rc::new(MonSecrets(db));
-                let (env, cfg) = (self.shell.env.clone(), self.shell.auth_config.clone());
+                let env = self.shell.env.clone();
+                let cfg = self.shell.auth_config.clone();
                 Box::new(ServiceServerAuth::new(EntityType::MGR, secrets, env, cfg))
             }
             _ if info.peer_type == EntityType::MON => Box::new(a.server_auth()),

@@ -194,13 +194,15 @@ impl Target {
     /// Logs both principals in and tries every wrong claim. Answers admin's store and id, for what comes
     /// after a restart.
     async fn attack(&self) -> (Store, u64) {
-        let (admin, other) = (self.store("client.admin"), self.store("client.other"));
+        let admin = self.store("client.admin");
+        let other = self.store("client.other");
         let id = self.login(&admin, Claim::Own).await.expect("admin logs in");
         let other_id = self.login(&other, Claim::Own).await.expect("other logs in");
         assert_ne!(id, other_id, "every login has an id of its own");
         assert_eq!(self.login(&admin, Claim::Own).await, Ok(id), "with its ticket a client keeps its id");
 
-        let (own, stolen) = (Self::ticket(&other), Self::ticket(&admin));
+        let own = Self::ticket(&other);
+        let stolen = Self::ticket(&admin);
         // Sealed with a secret that is no more. (Stock drops the connection at a damaged one; see `cephx`'s
         // tests for those.)
         let mut old = stolen.clone();

@@ -92,7 +92,8 @@ impl KeyFile {
     /// Seals a master key.
     pub fn new(master: &Key, password: &str, created: Timestamp, salt: [u8; 64], nonce: Nonce) -> KeyFile {
         let n = if is_generated(password) { 1 << 6 } else { 1 << 16 };
-        let (kdf, salt) = ("scrypt".to_owned(), STANDARD.encode(salt));
+        let kdf = "scrypt".to_owned();
+        let salt = STANDARD.encode(salt);
         let file = KeyFile { created, kdf, n, r: 8, p: 1, salt, data: String::new() };
         let [encrypt, k, r] = [0..32, 32..48, 48..64].map(|part| STANDARD.encode(&master.0[part]));
         let master = json!({"mac": {"k": k, "r": r}, "encrypt": encrypt}).to_string();
@@ -142,7 +143,8 @@ mod tests {
 
     #[test]
     fn a_key_file_opens_with_its_password_alone_and_at_a_bounded_cost() {
-        let (master, password) = (Key::derive(b"master"), Id::of(b"password").to_string());
+        let master = Key::derive(b"master");
+        let password = Id::of(b"password").to_string();
         let file = KeyFile::new(&master, &password, Timestamp::UNIX_EPOCH, [1; 64], [2; 16]);
         assert_eq!(file.open(&password).unwrap().0, master.0);
         assert!(matches!(file.open("wrong"), Err(Damage::Unauthentic)));

@@ -116,7 +116,8 @@ pub struct Node {
 impl Node {
     /// A file that only its owner reads.
     pub fn file(name: &str, time: Timestamp, size: u64, content: Vec<Id>) -> Node {
-        let (name, kind) = (name.to_owned(), "file".to_owned());
+        let name = name.to_owned();
+        let kind = "file".to_owned();
         Node { name, kind, mode: 0o600, mtime: Some(time), size, content, subtree: None }
     }
 }

@@ -52,7 +52,9 @@ pub fn read_header(key: &Key, file: &[u8]) -> Result<Vec<Blob>, Damage> {
     let (rest, length) = file.split_last_chunk().ok_or_else(malformed)?;
     let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize).ok_or_else(malformed)?;
     let header = key.open(&rest[start..])?;
-    let (mut bytes, mut blobs, mut offset) = (&header[..], Vec::new(), 0u32);
+    let mut bytes = &header[..];
+    let mut blobs = Vec::new();
+    let mut offset = 0u32;
     while let Some([flags]) = take(&mut bytes) {
         let mut entry = || {
             let length = u32::from_le_bytes(take(&mut bytes)?);

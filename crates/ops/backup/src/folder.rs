@@ -34,7 +34,8 @@ fn make_folder(folder: &Path) -> io::Result<()> {
 }
 
 pub fn put(root: &Path, path: &str, bytes: &[u8]) -> io::Result<()> {
-    let (target, unfinished) = (root.join(path), root.join(UNFINISHED));
+    let target = root.join(path);
+    let unfinished = root.join(UNFINISHED);
     let folder = target.parent().unwrap_or(root);
     [folder, &unfinished].into_iter().try_for_each(make_folder)?;
     let temporary = unfinished.join(format!("{:016x}", runtime::System::random_u64()));

@@ -58,7 +58,8 @@ impl Repository {
     async fn rewrite_index(&self, packs: Vec<Pack>) -> anyhow::Result<()> {
         let mut packs = packs.into_iter().peekable();
         while packs.peek().is_some() {
-            let (mut file, mut blobs) = (IndexFile::default(), 0);
+            let mut file = IndexFile::default();
+            let mut blobs = 0;
             while let Some(pack) = packs.next_if(|_| blobs < INDEX_BLOBS_MAX) {
                 blobs += pack.blobs.len();
                 file.packs.push(pack);
@@ -124,7 +125,8 @@ impl Repository {
 
     /// Reads all packs of the index, and gives those that are damaged or missing.
     async fn check_packs(&self, findings: &mut Findings) -> anyhow::Result<BTreeSet<Id>> {
-        let (stored, mut bad) = (self.list(DATA).await?, BTreeSet::new());
+        let stored = self.list(DATA).await?;
+        let mut bad = BTreeSet::new();
         let ids: Vec<Id> =
             self.index.borrow().packs().map(|pack| pack.id).chain(self.lost.borrow().clone()).collect();
         let progress = Progress::new("verifying", ids.len());

@@ -119,8 +119,8 @@ impl Repository {
         let config = store.get(CONFIG, WHOLE).await?.with_context(|| format!("{url} has no repository"))?;
         let mut failure = anyhow!("the key does not open {url}");
         for id in list(&store, KEYS).await?.into_keys() {
-            let (file, password) =
-                (store.get(&path(KEYS, id), WHOLE).await?.unwrap_or_default(), password.to_owned());
+            let file = store.get(&path(KEYS, id), WHOLE).await?.unwrap_or_default();
+            let password = password.to_owned();
             if Id::of(&file) != id {
                 failure = anyhow!("{url}/{} is damaged", path(KEYS, id));
                 continue;
@@ -200,7 +200,8 @@ impl Repository {
     }
 
     pub(crate) async fn load_index(&self) -> anyhow::Result<()> {
-        let (mut index, mut files) = (Index::default(), BTreeMap::new());
+        let mut index = Index::default();
+        let mut files = BTreeMap::new();
         let take = |id, file: Result<IndexFile, Damage>| {
             files.insert(id, file.map(|file| file.packs.into_iter().for_each(|pack| index.add(pack))).err());
         };
@@ -299,7 +300,8 @@ impl Repository {
         let Some((pack, blob)) = self.index.borrow().find(kind, id) else {
             return Ok(Err(format!("the store lacks the blob {}", id.short())));
         };
-        let (path, start) = (path(DATA, pack), u64::from(blob.offset));
+        let path = path(DATA, pack);
+        let start = u64::from(blob.offset);
         let Some(sealed) = self.store.get(&path, start..start + u64::from(blob.length)).await? else {
             return Ok(Err(format!("{path} is missing")));
         };

@@ -100,7 +100,8 @@ impl Bucket {
     }
 
     pub async fn get(&self, path: &str, mut range: Range<u64>) -> anyhow::Result<Option<Bytes>> {
-        let (key, mut parts) = (format!("{}{path}", self.prefix), Vec::new());
+        let key = format!("{}{path}", self.prefix);
+        let mut parts = Vec::new();
         while !range.is_empty() {
             let url = self.bucket.get_object(Some(&self.credentials), &key).sign(SIGNATURE_LIFETIME);
             let length = PART_BYTES.min(range.end - range.start);
@@ -123,7 +124,8 @@ impl Bucket {
     }
 
     pub async fn list(&self, folder: &str) -> anyhow::Result<Vec<(String, u64)>> {
-        let (mut all, mut token) = (Vec::new(), None::<String>);
+        let mut all = Vec::new();
+        let mut token = None::<String>;
         loop {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
             action.with_prefix(format!("{}{folder}/", self.prefix));

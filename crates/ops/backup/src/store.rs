@@ -61,7 +61,8 @@ impl Store {
         self.count_change()?;
         let done = match &self.backend {
             Backend::Folder(root) => {
-                let (root, path) = (root.clone(), path.to_owned());
+                let root = root.clone();
+                let path = path.to_owned();
                 spawn_blocking(move || folder::put(&root, &path, &bytes)).await?.map_err(Into::into)
             }
             Backend::S3(bucket) => bucket.put(path, bytes).await,

@@ -66,8 +66,8 @@ async fn a_crash_at_any_step_harms_no_finished_backup_and_leaks_nothing() {
     for steps in 0.. {
         let site = Site::new();
         let repository = site.open().await;
-        let (old, kept) =
-            (save(&repository, &["a", "b"]).await.unwrap(), save(&repository, &["b", "c"]).await.unwrap());
+        let old = save(&repository, &["a", "b"]).await.unwrap();
+        let kept = save(&repository, &["b", "c"]).await.unwrap();
         repository.store.changes_left.set(steps);
         let run = async {
             save(&repository, &["a", "d"]).await?;
@@ -98,7 +98,8 @@ async fn a_crash_at_any_step_harms_no_finished_backup_and_leaks_nothing() {
 #[tokio::test]
 async fn a_crash_at_any_step_of_the_creation_can_be_repeated() {
     for steps in 0..2 {
-        let (site, store) = (Site::new(), Site::store);
+        let site = Site::new();
+        let store = Site::store;
         let crashing = store(&site);
         crashing.changes_left.set(steps);
         assert!(Repository::open_or_create(crashing, &site.password).await.is_err());
@@ -141,7 +142,8 @@ async fn damage_is_found_with_the_backups_that_it_hurts_and_the_next_backup_heal
 #[tokio::test]
 async fn pruning_waits_for_a_backup_that_uses_forgotten_data() {
     let site = Site::new();
-    let (writer, pruner) = (site.open().await, site.open().await);
+    let writer = site.open().await;
+    let pruner = site.open().await;
     writer.forget(save(&writer, &["a"]).await.unwrap().id).await.unwrap();
     let (has_begun, begun) = tokio::sync::oneshot::channel();
     let backup = writer.locked(false, async {

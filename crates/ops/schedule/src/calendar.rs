@@ -187,7 +187,8 @@ mod tests {
     use crate::testing::{at, berlin};
 
     fn instants(calendar: &str, from: &str, count: usize) -> Vec<String> {
-        let (calendar, zone) = (calendar.parse::<Calendar>().unwrap(), berlin());
+        let calendar = calendar.parse::<Calendar>().unwrap();
+        let zone = berlin();
         let all = std::iter::successors(Some(at(from)), |at| Some(calendar.next_after(*at, &zone)));
         all.skip(1).take(count).map(|at| timestamp(at).to_string()).collect()
     }

@@ -53,9 +53,13 @@ mod tests {
             calendar in prop::sample::select(vec!["every 7h", "daily 02:30", "weekly sun 02:00", "monthly 29"]),
             steps in prop::collection::vec(prop_oneof![4 => 0..40_000i64, 1 => -80_000..3_000_000i64], 1..200),
         ) {
-            let (calendar, zone) = (calendar.parse::<Calendar>().unwrap(), berlin());
+            let calendar = calendar.parse::<Calendar>().unwrap();
+            let zone = berlin();
             let start = at("2026-03-20T00:00Z");
-            let (mut cursor, mut now, mut latest, mut reported) = (Cursor(start), start, start, 0);
+            let mut cursor = Cursor(start);
+            let mut now = start;
+            let mut latest = start;
+            let mut reported = 0;
             for step in steps {
                 now = (now + step).max(latest - STEP_BACK_MAX);
                 latest = latest.max(now);
@@ -75,7 +79,9 @@ mod tests {
 
     #[test]
     fn a_run_in_a_wrong_future_does_not_stop_the_schedule() {
-        let (daily, zone, now) = ("daily".parse().unwrap(), TimeZone::UTC, at("2026-01-01T12:00Z"));
+        let daily = "daily".parse().unwrap();
+        let zone = TimeZone::UTC;
+        let now = at("2026-01-01T12:00Z");
         let mut cursor = Cursor(at("2036-01-01T00:00Z"));
         assert_eq!(
             cursor.advance(daily, &zone, now),

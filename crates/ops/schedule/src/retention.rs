@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn thinning_after_each_run_keeps_the_newest_of_each_period() {
-        let (retention, zone) = ("last=2,daily=3,weekly=2,monthly=3".parse::<Retention>().unwrap(), berlin());
+        let retention = "last=2,daily=3,weekly=2,monthly=3".parse::<Retention>().unwrap();
+        let zone = berlin();
         let mut times = BTreeSet::from([at("2030-01-01T00:00Z")]);
         for now in (at("2026-01-01T00:00Z")..=at("2026-04-02T12:00Z")).step_by(6 * 3600) {
             times.insert(now);

@@ -243,8 +243,10 @@ mod tests {
 
     /// Each phase has its seconds and its problems, as `CODE[/SUBJECT][!]`. `-` is a new leader.
     fn messages(phases: &[(u64, &str)]) -> Vec<String> {
-        let (mut damper, mut ledger, mut now, mut sent) =
-            (Damper::default(), Ledger::default(), 0, Vec::new());
+        let mut damper = Damper::default();
+        let mut ledger = Ledger::default();
+        let mut now = 0;
+        let mut sent = Vec::new();
         for (seconds, words) in phases {
             if *words == "-" {
                 damper = Damper::default();
@@ -262,7 +264,8 @@ mod tests {
             let problems: Vec<Problem> = words.split_whitespace().map(problem).collect();
             for _ in 0..seconds / 5 {
                 now += 5;
-                let (elapsed, targets) = (Duration::from_secs(5), ["ops".to_owned()].into());
+                let elapsed = Duration::from_secs(5);
+                let targets = ["ops".to_owned()].into();
                 let stamp = (now, now.to_string());
                 damper.observe(
                     &mut ledger,

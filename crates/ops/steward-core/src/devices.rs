@@ -78,7 +78,8 @@ impl Device {
 
     /// Takes a new report. Old disks have a few old errors, so those count only when they rise.
     pub fn update(&mut self, report: &Value, now: i64) {
-        let (nvme, scsi) = (&report["nvme_smart_health_information_log"], &report["scsi_error_counter_log"]);
+        let nvme = &report["nvme_smart_health_information_log"];
+        let scsi = &report["scsi_error_counter_log"];
         self.serial = format!(
             "{:.64}",
             report["serial_number"].as_str().unwrap_or_default().escape_debug().to_string()

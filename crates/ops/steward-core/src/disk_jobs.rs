@@ -22,7 +22,8 @@ pub fn report_key(host: &str) -> String {
 
 /// A host's own user, without `client.`, and its caps at the monitors.
 pub fn host_user(host: &str) -> (String, String) {
-    let (job, report) = (job_key(host), report_key(host));
+    let job = job_key(host);
+    let report = report_key(host);
     let may = [("get", &job), ("rm", &job), ("set", &report)];
     let may = may.map(|(verb, key)| format!(r#"allow command "config-key {verb}" with key="{key}""#));
     (format!("disks.{host}"), format!("allow r, {}", may.join(", ")))
@@ -30,7 +31,8 @@ pub fn host_user(host: &str) -> (String, String) {
 
 /// The same for the user that is lent to it. That removes itself.
 pub fn lent_user(host: &str) -> (String, String) {
-    let (user, may) = (format!("disk-order.{host}"), ["crush reweight", "out", "in", "destroy", "purge"]);
+    let user = format!("disk-order.{host}");
+    let may = ["crush reweight", "out", "in", "destroy", "purge"];
     let may = may.map(|verb| format!(r#"allow command "osd {verb}""#)).join(", ");
     let caps = format!(r#"allow r, {may}, allow command "auth rm" with entity="client.{user}""#);
     (user, caps)

@@ -48,10 +48,8 @@ impl FsPath {
 
     pub(crate) fn schedules(&self) -> impl Iterator<Item = (String, Schedule)> {
         self.repeats.iter().filter(|repeat| repeat.is_active).map(|repeat| {
-            let (when, select) = (
-                Calendar::Every(repeat.span, repeat.start),
-                Selector::Fs(self.fs.clone(), self.path.clone()),
-            );
+            let when = Calendar::Every(repeat.span, repeat.start);
+            let select = Selector::Fs(self.fs.clone(), self.path.clone());
             let schedule = Schedule {
                 job: Job::Snapshot,
                 when,

@@ -46,7 +46,8 @@ mod tests {
     #[test]
     fn only_a_lease_that_could_be_renewed_and_was_not_is_taken() {
         let lease = |beat| Lease { holder: "a".into(), beat, time: 0 };
-        let (mut election, timeout) = (Election::default(), Duration::from_secs(30));
+        let mut election = Election::default();
+        let timeout = Duration::from_secs(30);
         let at = |e: &mut Election, name, beat, now| {
             e.may_lead(name, Some(&lease(beat)), Duration::from_secs(now), timeout)
         };

@@ -122,7 +122,8 @@ mod tests {
     #[test]
     fn a_long_run_is_overdue_and_the_runs_that_it_displaced_are_reported() {
         let schedule = json!({"job": "verify", "when": "hourly", "store": "s"});
-        let (schedule, zone) = (serde_json::from_value::<Schedule>(schedule).unwrap(), TimeZone::UTC);
+        let schedule = serde_json::from_value::<Schedule>(schedule).unwrap();
+        let zone = TimeZone::UTC;
         let mut runs = Runs::new(100);
         let codes = |runs: &Runs, now| {
             Vec::from_iter(runs.checks("n", &schedule, &zone, now).into_iter().map(|c| c.code))

@@ -130,7 +130,8 @@ async fn of_cluster(cluster: &ClusterArgs, redactor: &mut Redactor, files: &mut 
 }
 
 fn tail(path: &Path) -> std::io::Result<String> {
-    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
     let start = file.metadata()?.len().saturating_sub(LOG_BYTES_MAX);
     file.seek(SeekFrom::Start(start))?;
     file.take(LOG_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -164,7 +165,9 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 }
 
 async fn run(Args { file, dir, cluster }: Args) -> anyhow::Result<()> {
-    let (progress, mut redactor, mut files) = (say::Progress::start(), Redactor::new(), Files::new());
+    let progress = say::Progress::start();
+    let mut redactor = Redactor::new();
+    let mut files = Files::new();
     let cluster = dir.as_ref().map_or(cluster, |dir| ClusterArgs::of(&dir.join("ceph.conf")));
     if let Err(e) = of_cluster(&cluster, &mut redactor, &mut files).await {
         say::aside(&format!("the bundle lacks the cluster's state: {e:#}"));

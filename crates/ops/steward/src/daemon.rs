@@ -114,7 +114,8 @@ impl Leadership {
             Some(task) => (probes, self.probed) = task.await.unwrap_or_default(),
             None => {}
         }
-        let (settings, before) = (settings.clone(), self.probed.clone());
+        let settings = settings.clone();
+        let before = self.probed.clone();
         self.probing = Some(spawn_local(async move {
             let checks = probes.run(&settings, &before).await;
             (probes, checks)
@@ -184,7 +185,9 @@ fn begin_runs(
     stored: &BTreeMap<String, String>,
     changes: &mut Changes,
 ) -> (Vec<(String, i64)>, Vec<Check>) {
-    let (now, mut begun, mut checks) = (backup::now(), Vec::new(), Vec::new());
+    let now = backup::now();
+    let mut begun = Vec::new();
+    let mut checks = Vec::new();
     state.runs.retain(|name, runs| runs.running.is_some() || settings.schedules.contains_key(name));
     let mut free_slots =
         JOBS_MAX.saturating_sub(state.runs.values().filter(|runs| runs.running.is_some()).count());
@@ -193,8 +196,8 @@ fn begin_runs(
             checks.push(Check::warning("STEWARD_SETTINGS", format!("{name} runs by UTC: {e:#}")));
             TimeZone::UTC
         });
-        let (runs, request) =
-            (state.runs.entry(name.clone()).or_insert(Runs::new(now)), format!("{}{name}", keys::RUN));
+        let runs = state.runs.entry(name.clone()).or_insert(Runs::new(now));
+        let request = format!("{}{name}", keys::RUN);
         if free_slots > 0
             && let Some(at) = runs.begin(schedule, &zone, now, stored.get(&request).map(String::as_str))
         {
@@ -221,8 +224,8 @@ impl Steward {
         monitors: &[&str],
         elapsed: Duration,
     ) -> anyhow::Result<()> {
-        let (lease, before) =
-            (read::<Lease>(stored, keys::LEASE), read::<State>(stored, keys::STATE).unwrap_or_default());
+        let lease = read::<Lease>(stored, keys::LEASE);
+        let before = read::<State>(stored, keys::STATE).unwrap_or_default();
         let mut problems = Vec::new();
         if !settings.notify.is_empty() {
             let health: Value = cluster.json(json!({"prefix": "health", "detail": "detail"})).await?;
@@ -245,7 +248,8 @@ impl Steward {
         let mut lines = leader.end_runs();
 
         // If the write fails unanswered, it may have been made. What it begins then counts as interrupted.
-        let (state, mut changes) = (&mut leader.state, Changes::new());
+        let state = &mut leader.state;
+        let mut changes = Changes::new();
         let missed_before: Vec<Check> = state.checks.clone();
         let (begun, mut checks) = begin_runs(state, settings, stored, &mut changes);
         let is_newly_missed =
@@ -264,7 +268,8 @@ impl Steward {
         checks.extend(leader.disk_services.checks.iter().cloned());
         checks.extend(leader.notifier.checks(&settings.notify));
         state.checks = bounded(checks);
-        let (targets, damping) = (settings.notify.keys().cloned().collect(), settings.damping);
+        let targets = settings.notify.keys().cloned().collect();
+        let damping = settings.damping;
         leader.damper.observe(
             &mut state.ledger,
             Observation { problems: &problems, elapsed, stamp: stamp(), targets, damping },
@@ -382,8 +387,8 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
     let lock = File::open(&args.dir)?;
     lock.try_lock().with_context(|| format!("another steward runs in {}", args.dir.display()))?;
 
-    let (interval, quorum) =
-        (Duration::from_secs(args.interval.secs().unsigned_abs()), QuorumWatch::load(&args.dir));
+    let interval = Duration::from_secs(args.interval.secs().unsigned_abs());
+    let quorum = QuorumWatch::load(&args.dir);
     let mut steward = Steward {
         args,
         cluster_args,
@@ -393,7 +398,9 @@ async fn run_rounds(cluster_args: ClusterArgs, args: Args) -> anyhow::Result<()>
         quorum,
         next_heartbeat: Duration::ZERO,
     };
-    let (mut session, mut last, mut had_quorum) = (None, System::mono(), true);
+    let mut session = None;
+    let mut last = System::mono();
+    let mut had_quorum = true;
     loop {
         let elapsed = System::mono() - std::mem::replace(&mut last, System::mono());
         let read = async {

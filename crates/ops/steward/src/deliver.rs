@@ -44,7 +44,8 @@ fn body(fsid: &str, message: &Message) -> String {
         text += &format!("What to do: {}\n\n", advice(&same[0]));
     }
     text.extend(message.resolved.iter().map(|problem| format!("Over: {}: {}\n", problem.code, problem.text)));
-    let (time, open) = (schedule::timestamp(message.time), message.open);
+    let time = schedule::timestamp(message.time);
+    let open = message.open;
     format!(
         "{}\n\nCluster {fsid}, {time}. Open problems: {open}. `ceph health detail` lists them.\n",
         text.trim_end()

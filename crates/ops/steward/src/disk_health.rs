@@ -21,7 +21,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const AT_ONCE: usize = 16;
 
 async fn store(cluster: &Cluster, id: &str, report: &Value) -> anyhow::Result<()> {
-    let (digest, reports, now) = (Device::key(id), History::key(id), backup::now());
+    let digest = Device::key(id);
+    let reports = History::key(id);
+    let now = backup::now();
     let mut device: Device = read(&cluster.keys(&digest).await?, &digest).unwrap_or_default();
     let mut history: History = read(&cluster.keys(&reports).await?, &reports).unwrap_or_default();
     device.update(report, now);

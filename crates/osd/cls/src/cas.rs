@@ -184,7 +184,8 @@ impl Decode for Refs {
                 Refs::Objects(list)
             }
             2 => {
-                let (total, bits) = (varint(&mut d)?, varint(&mut d)?);
+                let total = varint(&mut d)?;
+                let bits = varint(&mut d)?;
                 let bits = u32::try_from(bits).ok().filter(|b| (1..=32).contains(b));
                 let bits = bits.ok_or(DencError::Invalid { what: "bits of a hash", value: total })?;
                 let mut counts = BTreeMap::new();
@@ -226,7 +227,9 @@ fn store(ctx: &mut dyn ClsContext, refs: &Refs) -> Out {
 
 fn chunk_create_or_get_ref(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_cas_chunk_create_or_get_ref_op", 1)?;
-    let (source, flags, data): (HObject, u64, Bytes) = (d.get()?, d.u64()?, d.blob()?);
+    let source: HObject = d.get()?;
+    let flags: u64 = d.u64()?;
+    let data: Bytes = d.blob()?;
     let mut refs = match load(ctx) {
         Err(e) if e.errno == Errno::ENOENT => {
             ctx.write_full(data)?;

@@ -49,8 +49,12 @@ fn raise<T: Encode + Decode>(
 /// Three names of xattrs, then index, size and mtime of an object.
 fn accumulate_inode_metadata(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let (_, mut d) = Decoder::new(input).open("AccumulateArgs", 1)?;
-    let (ceiling, max_mtime, max_size) = (d.string()?, d.string()?, d.string()?);
-    let (index, size, mtime) = (d.u64()?, d.u64()?, d.i64()?);
+    let ceiling = d.string()?;
+    let max_mtime = d.string()?;
+    let max_size = d.string()?;
+    let index = d.u64()?;
+    let size = d.u64()?;
+    let mtime = d.i64()?;
     raise(ctx, &ceiling, &Ceiling { index, size }, |new, old| new.index > old.index)?;
     raise(ctx, &max_mtime, &mtime, |new, old| new > old)?;
     raise(ctx, &max_size, &size, |new, old| new > old)?;

@@ -34,7 +34,8 @@ struct Comparison {
 impl Comparison {
     fn new(input: &Bytes, has_default: bool) -> Result<Comparison, ClsError> {
         let (_, mut d) = Decoder::new(input).open("cls_cmpomap_op", 1)?;
-        let (mode, op) = (d.u8()?, d.u8()?);
+        let mode = d.u8()?;
+        let op = d.u8()?;
         let mut expected = BTreeMap::new();
         for (key, value) in d.get::<Vec<(Bytes, Bytes)>>()? {
             // Of a key that is there twice the first counts.

@@ -162,7 +162,9 @@ fn number<T: Decode + Encode>(ctx: &mut dyn ClsContext, key: &str) -> Out {
 /// u8 order, u8 splay width, s64 pool.
 fn create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (order, splay, pool) = (d.u8()?, d.u8()?, d.i64()?);
+    let order = d.u8()?;
+    let splay = d.u8()?;
+    let pool = d.i64()?;
     if has_key(ctx, "order")? {
         return Err(Errno::EEXIST.into());
     }
@@ -225,7 +227,8 @@ fn get_client(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string id, blob data. It begins where the client that is furthest behind is.
 fn client_register(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, data) = (d.string()?, d.blob()?);
+    let id = d.string()?;
+    let data = d.blob()?;
     read_key::<u8>(ctx, "order")?;
     if has_key(ctx, &client_key(&id))? {
         return Err(Errno::EEXIST.into());
@@ -256,14 +259,16 @@ fn change_client(ctx: &mut dyn ClsContext, id: &str, change: impl FnOnce(&mut Cl
 /// string id, blob data.
 fn client_update_data(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, data) = (d.string()?, d.blob()?);
+    let id = d.string()?;
+    let data = d.blob()?;
     change_client(ctx, &id, |c| c.data = data)
 }
 
 /// string id, u8 state.
 fn client_update_state(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, state) = (d.string()?, d.u8()?);
+    let id = d.string()?;
+    let state = d.u8()?;
     change_client(ctx, &id, |c| c.state = state)
 }
 
@@ -281,7 +286,8 @@ fn client_unregister(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string id, ObjectSetPosition.
 fn client_commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, positions): (String, Positions) = (d.string()?, d.get()?);
+    let id: String = d.string()?;
+    let positions: Positions = d.get()?;
     let splay: u8 = read_key(ctx, "splay_width")?;
     if positions.0.len() > splay.into() {
         return Err(Errno::EINVAL.into());
@@ -355,7 +361,9 @@ fn get_tag(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 tid (the next one), u64 class (all ones: a new class), blob data.
 fn tag_create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (tid, mut class, data) = (d.u64()?, d.u64()?, d.blob()?);
+    let tid = d.u64()?;
+    let mut class = d.u64()?;
+    let data = d.blob()?;
     if has_key(ctx, &tag_key(tid))? {
         return Err(Errno::EEXIST.into());
     }
@@ -379,8 +387,10 @@ fn tag_create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// those that the client is past.
 fn tag_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (after, max, id, class): (u64, u64, String, Option<u64>) =
-        (d.u64()?, d.u64()?, d.string()?, d.get()?);
+    let after: u64 = d.u64()?;
+    let max: u64 = d.u64()?;
+    let id: String = d.string()?;
+    let class: Option<u64> = d.get()?;
     let client: Client = read_key(ctx, &client_key(&id))?;
     let least = client.positions.0.iter().map(|p| p.tag_tid).min().unwrap_or(u64::MAX);
     let all = tags(ctx)?;
@@ -421,7 +431,8 @@ fn guard_append(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 soft maximum of the size, blob.
 fn append(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (soft_max, data) = (d.u64()?, d.blob()?);
+    let soft_max = d.u64()?;
+    let data = d.blob()?;
     let at = size_unless_full(ctx, soft_max)?;
     if at >= soft_max {
         return Err(Errno::EOVERFLOW.into());

@@ -64,8 +64,13 @@ fn store(ctx: &mut dyn ClsContext, name: &str, lock: &LockInfo) -> Result<(), Cl
 fn lock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let mut d = Decoder::new(input);
     let (_, mut d) = d.open("cls_lock_lock_op", 1)?;
-    let (name, kind, cookie, tag, description, duration, flags) =
-        (d.string()?, d.u8()?, d.blob()?, d.blob()?, d.blob()?, d.get::<Utime>()?, d.u8()?);
+    let name = d.string()?;
+    let kind = d.u8()?;
+    let cookie = d.blob()?;
+    let tag = d.blob()?;
+    let description = d.blob()?;
+    let duration = d.get::<Utime>()?;
+    let flags = d.u8()?;
     let may_renew = flags & FLAG_MAY_RENEW != 0;
     let must_renew = flags & FLAG_MUST_RENEW != 0;
     if !is_valid(kind) || name.is_empty() || (may_renew && must_renew) {
@@ -115,7 +120,8 @@ fn release(ctx: &mut dyn ClsContext, name: &str, id: &LockerId) -> Result<Bytes,
 fn unlock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let mut d = Decoder::new(input);
     let (_, mut d) = d.open("cls_lock_unlock_op", 1)?;
-    let (name, cookie) = (d.string()?, d.blob()?);
+    let name = d.string()?;
+    let cookie = d.blob()?;
     let (entity, _) = ctx.origin();
     release(ctx, &name, &LockerId { entity, cookie })
 }
@@ -123,7 +129,9 @@ fn unlock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
 fn break_lock(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let mut d = Decoder::new(input);
     let (_, mut d) = d.open("cls_lock_break_op", 1)?;
-    let (name, entity, cookie) = (d.string()?, d.get()?, d.blob()?);
+    let name = d.string()?;
+    let entity = d.get()?;
+    let cookie = d.blob()?;
     release(ctx, &name, &LockerId { entity, cookie })
 }
 
@@ -169,7 +177,10 @@ fn held(
 fn assert_locked(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let mut d = Decoder::new(input);
     let (_, mut d) = d.open("cls_lock_assert_op", 1)?;
-    let (name, kind, cookie, tag) = (d.string()?, d.u8()?, d.blob()?, d.blob()?);
+    let name = d.string()?;
+    let kind = d.u8()?;
+    let cookie = d.blob()?;
+    let tag = d.blob()?;
     held(ctx, &name, kind, cookie, &tag)?;
     Ok(Bytes::new())
 }
@@ -177,7 +188,11 @@ fn assert_locked(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsEr
 fn set_cookie(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
     let mut d = Decoder::new(input);
     let (_, mut d) = d.open("cls_lock_set_cookie_op", 1)?;
-    let (name, kind, cookie, tag, new) = (d.string()?, d.u8()?, d.blob()?, d.blob()?, d.blob()?);
+    let name = d.string()?;
+    let kind = d.u8()?;
+    let cookie = d.blob()?;
+    let tag = d.blob()?;
+    let new = d.blob()?;
     let (mut lock, id) = held(ctx, &name, kind, cookie, &tag)?;
     let new = LockerId { cookie: new, ..id.clone() };
     if lock.lockers.contains_key(&new) {

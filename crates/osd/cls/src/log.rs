@@ -49,7 +49,10 @@ impl Decode for Entry {
     const MIN_SIZE: usize = 26;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("cls_log_entry", 2)?;
-        let (section, name, time, data) = (d.blob()?, d.blob()?, d.get()?, d.blob()?);
+        let section = d.blob()?;
+        let name = d.blob()?;
+        let time = d.get()?;
+        let data = d.blob()?;
         let id = if v >= 2 { d.blob()? } else { Bytes::new() };
         Ok(Entry { id, section, name, time, data })
     }
@@ -110,7 +113,10 @@ fn add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// Entries from a marker or time up to a time, which is not in. Damaged ones are left out.
 fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_log_list_op", 1)?;
-    let (from, marker, to, max): (Utime, Bytes, Utime, i32) = (d.get()?, d.get()?, d.get()?, d.get()?);
+    let from: Utime = d.get()?;
+    let marker: Bytes = d.get()?;
+    let to: Utime = d.get()?;
+    let max: i32 = d.get()?;
     let end = (!from.is_zero() && to >= from).then(|| time_key(to));
     // Zero and negative counts are the most there can be.
     let max = u64::try_from(max).ok().filter(|n| *n > 0).unwrap_or(ENTRIES_MAX).min(ENTRIES_MAX);
@@ -137,7 +143,8 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// Removes entries from a marker or time up to another, which is in. `ENODATA` says that there are none left.
 fn trim(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (v, mut d) = Decoder::new(input).open("cls_log_trim_op", 2)?;
-    let (from, mut to): (Utime, Utime) = (d.get()?, d.get()?);
+    let from: Utime = d.get()?;
+    let mut to: Utime = d.get()?;
     let (from_marker, to_marker) = if v >= 2 { (d.blob()?, d.blob()?) } else { Default::default() };
     let end: Bytes = if to_marker.is_empty() {
         to.nsec = to.nsec.saturating_add(1000);

@@ -22,7 +22,8 @@ const DIGITS: usize = 10;
 /// Key, number. An empty or absent value counts as 0.
 fn change(ctx: &mut dyn ClsContext, input: &Bytes, f: impl Fn(f64, f64) -> f64) -> Result<Bytes, ClsError> {
     let mut d = Decoder::new(input);
-    let (key, text) = (d.blob()?, d.blob()?);
+    let key = d.blob()?;
+    let text = d.blob()?;
     let by = parse(&text).ok_or(Errno::EINVAL)?;
     let have = ctx.omap_get_val(&key).unwrap_or_default();
     let have = if have.is_empty() { 0.0 } else { parse(&have).ok_or(Errno::EBADMSG)? };
@@ -82,7 +83,8 @@ fn parse_hex(s: &str) -> Option<f64> {
         return None;
     }
     // The first 60 bits, and in the lowest one whether anything is behind them: then rounding is right.
-    let (mut bits, mut exponent) = (0u64, if negative { -power } else { power });
+    let mut bits = 0u64;
+    let mut exponent = if negative { -power } else { power };
     for (i, c) in whole.chars().chain(fraction.chars()).enumerate() {
         let v = u64::from(c.to_digit(16)?);
         if bits >> 56 == 0 {

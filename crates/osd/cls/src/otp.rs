@@ -282,7 +282,8 @@ fn remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 
 fn get(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_otp_get_otp_op", 1)?;
-    let (all, mut wanted): (bool, Vec<Bytes>) = (d.bool()?, d.get()?);
+    let all: bool = d.bool()?;
+    let mut wanted: Vec<Bytes> = d.get()?;
     let ids = load_ids(ctx)?;
     if all {
         wanted = ids.iter().cloned().collect();

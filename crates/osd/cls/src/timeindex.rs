@@ -100,7 +100,10 @@ fn add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// Entries from a marker or time up to a time, which is not in.
 fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_timeindex_list_op", 1)?;
-    let (from, marker, to, max): (Utime, Bytes, Utime, i32) = (d.get()?, d.get()?, d.get()?, d.get()?);
+    let from: Utime = d.get()?;
+    let marker: Bytes = d.get()?;
+    let to: Utime = d.get()?;
+    let max: i32 = d.get()?;
     let end = (to >= from).then(|| time_key(to));
     // A negative count is a large one, as in stock.
     let max = u64::try_from(max).unwrap_or(ENTRIES_MAX).min(ENTRIES_MAX);
@@ -137,8 +140,10 @@ fn list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// Removes entries from a marker or time up to another, which is in. `ENODATA` says that there are none left.
 fn trim(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_timeindex_trim_op", 1)?;
-    let (from, to): (Utime, Utime) = (d.get()?, d.get()?);
-    let (from, to) = (marker_or_time(d.blob()?, from), marker_or_time(d.blob()?, to));
+    let from: Utime = d.get()?;
+    let to: Utime = d.get()?;
+    let from = marker_or_time(d.blob()?, from);
+    let to = marker_or_time(d.blob()?, to);
     let (page, _) = ctx.omap_get_vals(&from, PREFIX, ENTRIES_MAX)?;
     let gone: Vec<Bytes> = page.into_iter().map(|(k, _)| k).take_while(|k| against(k, &to).is_le()).collect();
     if gone.is_empty() {

@@ -242,7 +242,9 @@ fn load_entry(ctx: &mut dyn ClsContext, name: &Bytes) -> Result<Option<Entry>, C
 /// change.
 fn set_buckets_info(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_user_set_buckets_op", 1)?;
-    let (updates, add, time): (Vec<Entry>, bool, Utime) = (d.get()?, d.bool()?, real_time(&mut d)?);
+    let updates: Vec<Entry> = d.get()?;
+    let add: bool = d.bool()?;
+    let time: Utime = real_time(&mut d)?;
     let mut header = load_header(ctx)?;
     for update in updates {
         let name = update.bucket.name.clone();
@@ -293,7 +295,8 @@ fn remove_bucket(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// Buckets behind a marker and before an end. Damaged ones are left out.
 fn list_buckets(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (v, mut d) = Decoder::new(input).open("cls_user_list_buckets_op", 2)?;
-    let (marker, max): (Bytes, i32) = (d.blob()?, d.get()?);
+    let marker: Bytes = d.blob()?;
+    let max: i32 = d.get()?;
     let end = if v >= 2 { d.blob()? } else { Bytes::new() };
     // A negative count is a large one, as in stock.
     let max = u64::try_from(max).unwrap_or(ENTRIES_MAX).min(ENTRIES_MAX);
@@ -338,7 +341,8 @@ fn add_up(ctx: &mut dyn ClsContext, after: &Bytes, sums: &mut Sums) -> Result<(B
 fn reset_user_stats(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_user_reset_stats_op", 1)?;
     let mut header = Header { updated: real_time(&mut d)?, ..Header::default() };
-    let (mut last, mut more) = (Bytes::new(), true);
+    let mut last = Bytes::new();
+    let mut more = true;
     while more {
         (last, more) = add_up(ctx, &last, &mut header.sums)?;
         // A page may be empty where an option says so: it would be for ever.
@@ -351,7 +355,9 @@ fn reset_user_stats(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// last page are those that are stored.
 fn reset_user_stats2(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let (_, mut d) = Decoder::new(input).open("cls_user_reset_stats2_op", 1)?;
-    let (time, marker, _): (Utime, Bytes, Sums) = (real_time(&mut d)?, d.blob()?, d.get()?);
+    let time: Utime = real_time(&mut d)?;
+    let marker: Bytes = d.blob()?;
+    let _: Sums = d.get()?;
     let mut sums = Sums::default();
     let (last, more) = add_up(ctx, &marker, &mut sums)?;
     let mut e = Encoder::new(Features::ALL);

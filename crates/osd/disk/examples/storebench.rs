@@ -87,9 +87,11 @@ impl Bench {
     }
     fn run(&mut self, depth: usize, time: Duration, probe: bool) {
         let threads = threads_us();
-        let (start, cpu) = (Instant::now(), cpu_us());
+        let start = Instant::now();
+        let cpu = cpu_us();
         let mut done: Vec<CommitToken> = Vec::new();
-        let (mut ops, mut out) = (0u64, 0usize);
+        let mut ops = 0u64;
+        let mut out = 0usize;
         let mut begun = BTreeMap::new();
         let mut lat: Vec<u32> = Vec::new();
         let before = self.store.counters().checkpoints;
@@ -118,7 +120,8 @@ impl Bench {
                 out -= 1;
             }
         }
-        let (secs, cpu) = (start.elapsed().as_secs_f64(), cpu_us() - cpu);
+        let secs = start.elapsed().as_secs_f64();
+        let cpu = cpu_us() - cpu;
         lat.sort_unstable();
         let at = |p: f64| lat[((lat.len() - 1) as f64 * p) as usize];
         println!(

@@ -71,7 +71,8 @@ mod tests {
 
     /// Reads 1,024 ranges in a loop, through an LRU cache of so many. Answers the admissions of each pass.
     fn admissions<const PASSES: usize>(capacity: usize, kernel_tells: bool) -> [usize; PASSES] {
-        let (mut admission, mut cache) = (Admission::default(), VecDeque::new());
+        let mut admission = Admission::default();
+        let mut cache = VecDeque::new();
         let mut is_admitted = |off| {
             let request = ReadRequest { id: 0, dev: Dev::Data, off, len: 1 << 20, direct: false };
             let hit = cache.iter().position(|cached| *cached == off).and_then(|at| cache.remove(at));

@@ -86,7 +86,8 @@ fn take(path: &Path) -> Result<(Claim, u64), DiskError> {
 impl FileDevice {
     /// Opens and locks them.
     pub fn open(data: &Path, journal: &Path, db: Option<&Path>) -> Result<FileDevice, DiskError> {
-        let ((data, data_bytes), (journal, journal_bytes)) = (take(data)?, take(journal)?);
+        let (data, data_bytes) = take(data)?;
+        let (journal, journal_bytes) = take(journal)?;
         // (The node of a block device lies in a tmpfs, too.)
         let in_memory = data.exclusive.is_none()
             && rustix::fs::fstatfs(&data.file).is_ok_and(|fs| fs.f_type == libc::TMPFS_MAGIC);
@@ -184,7 +185,8 @@ impl ReadDevice for FileDevice {
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Option<bool> {
-        let (data, Files { in_memory, hits, .. }) = (self.file(dev), &*self.0);
+        let data = self.file(dev);
+        let Files { in_memory, hits, .. } = &*self.0;
         if *in_memory && dev == Dev::Data {
             return append_checked(data, off, len, out, 0, check).ok();
         }
@@ -322,7 +324,8 @@ pub mod tests {
     }
 
     fn read_cached(dev: &FileDevice, off: u64, len: usize) -> Option<Vec<u8>> {
-        let (mut out, mut checked) = (Vec::new(), 0);
+        let mut out = Vec::new();
+        let mut checked = 0;
         let good = dev.read_cached(Dev::Data, off, len, &mut out, &mut |piece| {
             checked += piece.len();
             true

@@ -83,7 +83,8 @@ mod tests {
             fs::write(at(file), text).unwrap();
         }
         assert_eq!(bottoms(&at("dm-0")), [at("sda")]);
-        let (id, path) = (Some("Disk_4_0_Z1".into()), Some("/dev/disk/by-path/pci-0:1-ata-2".into()));
+        let id = Some("Disk_4_0_Z1".into());
+        let path = Some("/dev/disk/by-path/pci-0:1-ata-2".into());
         assert_eq!(
             Drive::of(&at("sda"), root.path()),
             Drive { name: "sda".into(), id, path, is_virtual: false }

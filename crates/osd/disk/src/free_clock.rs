@@ -40,7 +40,8 @@ mod tests {
 
     /// The second in which the clock first asks for a checkpoint.
     fn due_at(bytes_at: impl Fn(u64) -> u64) -> Option<u64> {
-        let (mut clock, start) = (FreeClock::default(), Instant::now());
+        let mut clock = FreeClock::default();
+        let start = Instant::now();
         (0..60).find(|second| clock.poll(start + Duration::from_secs(*second), bytes_at(*second)))
     }
 

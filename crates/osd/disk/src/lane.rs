@@ -99,7 +99,8 @@ fn run(batches: &Receiver<IoBatch>, mut writer: Writer, ended: &Ended) {
         let start = Instant::now();
         let result = writer.run(&batch);
         let took = start.elapsed();
-        let (id, lane) = (batch.id, batch.lane);
+        let id = batch.id;
+        let lane = batch.lane;
         // Payloads are given back here, not on the owner's thread.
         drop(batch);
         let failed = result.is_err();

@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn while_clients_write_a_checkpoint_that_has_time_gets_one_slice_behind_a_commit() {
-        let (mut p, now) = (Pace::default(), Instant::now());
+        let mut p = Pace::default();
+        let now = Instant::now();
         assert!(p.admit_background(now, Urgency::Ahead), "nobody writes");
         p.note(FAST);
         assert_eq!([Urgency::Due, Urgency::Behind].map(|u| p.admit_background(now, u)), [false, true]);

@@ -213,7 +213,8 @@ impl Ring {
     fn push(&mut self, read: Read) {
         let slot = self.free.pop().expect("there is a slot for each read in flight");
         let read = self.slots[slot].insert(read);
-        let (fd, arrived) = (types::Fd(self.source.file(&read.request).as_raw_fd()), read.arrived());
+        let fd = types::Fd(self.source.file(&read.request).as_raw_fd());
+        let arrived = read.arrived();
         let spare = &mut read.buf.spare_capacity_mut()[..read.request.len - arrived];
         let entry = opcode::Read::new(fd, spare.as_mut_ptr().cast(), spare.len() as u32)
             .offset(read.request.off + arrived as u64)

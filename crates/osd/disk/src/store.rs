@@ -155,7 +155,8 @@ impl DiskStore {
     }
     /// Makes an empty store. Files that are made are durable, with their folder entries, when this returns.
     pub fn mkfs(opts: &DiskOptions, uuid: Fsid) -> Result<(), DiskError> {
-        let (block, journal) = (opts.block(), opts.journal());
+        let block = opts.block();
+        let journal = opts.journal();
         // A deployer may have linked devices already.
         if DiskStore::exists(&opts.dir) && !is_device(&block) {
             return Err(DiskError::Exists(block));
@@ -169,8 +170,10 @@ impl DiskStore {
         if let Some((db, bytes)) = &opts.db {
             create_or_link(&opts.dir.join(DB), Some(db), *bytes, false)?;
         }
-        let (dev, db) = (opts.open_devices()?, opts.db());
-        let (data_bytes, journal_bytes) = (dev.size(Dev::Data), dev.size(Dev::Journal));
+        let dev = opts.open_devices()?;
+        let db = opts.db();
+        let data_bytes = dev.size(Dev::Data);
+        let journal_bytes = dev.size(Dev::Journal);
         let sizes = [(&block, data_bytes, DATA_BYTES_MIN), (&journal, journal_bytes, JOURNAL_BYTES_MIN)];
         for (path, have, need) in
             sizes.into_iter().chain(db.iter().map(|db| (db, dev.size(Dev::Db), DATA_BYTES_MIN)))
@@ -200,7 +203,8 @@ impl DiskStore {
         wake: WakeHook,
         open: fn(Box<dyn ReadDevice>, StoreConfig) -> Result<Store, OpenError>,
     ) -> Result<DiskStore, DiskError> {
-        let (block, journal) = (opts.block(), opts.journal());
+        let block = opts.block();
+        let journal = opts.journal();
         let dev = opts.open_devices()?;
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;

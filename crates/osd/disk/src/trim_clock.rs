@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn a_busy_store_trims_less_often_and_a_calm_one_in_each_interval() {
-        let (interval, mut now) = (Duration::from_secs(15), Instant::now());
+        let interval = Duration::from_secs(15);
+        let mut now = Instant::now();
         let mut clock = TrimClock::new(interval, now);
         let mut trims_after = |bytes| {
             clock.note(bytes);

@@ -138,7 +138,8 @@ mod tests {
     #[test]
     fn a_read_does_not_age_while_its_owner_looks_away() {
         let watch = IoWatch::default();
-        let (tracker, start) = (watch.tracker(), Instant::now());
+        let tracker = watch.tracker();
+        let start = Instant::now();
         tracker.read_in_flight(start);
         let before = watch.pending();
         std::thread::sleep(PAUSE);

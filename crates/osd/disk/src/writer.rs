@@ -382,9 +382,11 @@ fn write_direct(
     if write.bufs.iter().all(|buf| is_aligned(buf)) {
         return write_vectored(file, write.off, write.bufs, flags);
     }
-    let (mut at, mut rest) = (write.off, write.bufs);
+    let mut at = write.off;
+    let mut rest = write.bufs;
     while !rest.is_empty() {
-        let (mut n, mut bytes) = (0, 0usize);
+        let mut n = 0;
+        let mut bytes = 0usize;
         // Each piece must end at a unit's boundary.
         while n < rest.len()
             && (n == 0 || !bytes.is_multiple_of(ALIGN) || bytes + rest[n].len() <= GATHER_BYTES)
@@ -502,7 +504,8 @@ mod tests {
         open(dir.path(), true, true).run(&IoBatch::new(1, Lane::Background, steps)).unwrap();
         let path = dir.path().join("data");
         assert!(path.metadata().unwrap().blocks() * 512 < 3 << 19);
-        let (bytes, end) = (std::fs::read(path).unwrap(), 4096 + (1 << 20));
+        let bytes = std::fs::read(path).unwrap();
+        let end = 4096 + (1 << 20);
         assert!(bytes[..4096] == pattern(0, 4096) && bytes[end..] == pattern(end as u64, (2 << 20) - end));
     }
 }

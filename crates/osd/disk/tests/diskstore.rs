@@ -269,7 +269,8 @@ fn cold_reads_are_in_flight_together_and_none_blocks() {
         let (_folder, _, mut s) = cold_store(20, LEN, io_uring);
         let blocking = s.counters().blocking_reads;
         let mut waiting: Vec<(u32, Fetch)> = (0..20).map(|n| (n, new_fetch(CollId::Meta))).collect();
-        let (mut most_in_flight, mut woken) = (0, vec![CollId::Meta]);
+        let mut most_in_flight = 0;
+        let mut woken = vec![CollId::Meta];
         run_until(&mut s, |s| {
             woken.extend(s.take_fetched());
             if woken.pop().is_some() {

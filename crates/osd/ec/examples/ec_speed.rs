@@ -7,7 +7,8 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 fn gb_per_second(shards: &[&[u8]], weights: &[Vec<u8>]) -> f64 {
-    let (start, mut bytes) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut bytes = 0;
     while start.elapsed() < Duration::from_millis(300) {
         for _ in 0..32 {
             black_box(combine(black_box(shards), weights, shards[0].len()));

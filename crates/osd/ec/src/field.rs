@@ -8,7 +8,8 @@ pub(crate) static NIBBLE_PRODUCTS: [NibbleProducts; 256] = {
     let mut table = [[[0; 16]; 2]; 256];
     let mut at = 0;
     while at < 256 * 16 {
-        let (factor, nibble) = (at / 16, at % 16);
+        let factor = at / 16;
+        let nibble = at % 16;
         table[factor][0][nibble] = mul_bitwise(factor as u8, nibble as u8);
         table[factor][1][nibble] = mul_bitwise(factor as u8, (nibble << 4) as u8);
         at += 1;

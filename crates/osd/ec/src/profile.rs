@@ -86,7 +86,8 @@ impl Profile {
             let count = value.parse::<usize>().ok().filter(|count| *count >= least);
             count.ok_or_else(|| ProfileError::Count { key, value: value.into(), least })
         };
-        let (k, m) = (count("k", 2)?, count("m", 1)?);
+        let k = count("k", 2)?;
+        let m = count("m", 1)?;
         if k.saturating_add(m) > SHARDS_MAX {
             return Err(ProfileError::TooManyShards(k.saturating_add(m)));
         }

@@ -74,7 +74,8 @@ fn a_delta_updates_parity() {
     for (code, _) in recorded() {
         let mut data = random_shards(rng, code.profile().k);
         let mut parity = encode(&code, &data);
-        let (changed, delta) = (rng.index(data.len()), random_shards(rng, 1).remove(0));
+        let changed = rng.index(data.len());
+        let delta = random_shards(rng, 1).remove(0);
         mul_add(&mut data[changed], &delta, 1);
         for (row, shard) in parity.iter_mut().enumerate() {
             mul_add(shard, &delta, code.parity_row(row)[changed]);

@@ -213,7 +213,9 @@ impl Transaction {
         for _ in 0..n {
             if d.peek_rest().first() == Some(&SPLIT_WRITE) {
                 d.skip(1)?;
-                let (coll, oid, off) = (d.get()?, d.get()?, d.u64()?);
+                let coll = d.get()?;
+                let oid = d.get()?;
+                let off = d.u64()?;
                 let len = d.u32()? as usize;
                 ops.push(TxnOp::Write { coll, oid, off, data: payload.take(len)? });
             } else {

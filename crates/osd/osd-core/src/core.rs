@@ -360,7 +360,8 @@ impl OsdCore {
 
     /// Periodic work must not wait until the wall clock has caught up with its last run.
     fn clock_set_back(&mut self, now: Utime) {
-        let (mon, mgr) = (&mut self.mon, &mut self.mgr);
+        let mon = &mut self.mon;
+        let mgr = &mut self.mgr;
         for last in [&mut self.last_tick, &mut mon.last_beacon, &mut mgr.last_stats, &mut mgr.last_report] {
             *last = now.min(*last);
         }

@@ -270,7 +270,8 @@ fn check_sources(sources: &[Source<'_>]) -> Result<(), HistoryError> {
         if let Some(other) = seen.insert(s.sb.whoami, &s.name) {
             return Err(HistoryError::Twice { osd: s.sb.whoami, a: other.to_owned(), b: s.name.clone() });
         }
-        let (oldest, newest) = (s.sb.oldest_map, s.sb.newest_map);
+        let oldest = s.sb.oldest_map;
+        let newest = s.sb.newest_map;
         let possible = (Epoch(1)..=newest).contains(&oldest)
             && newest.0 - oldest.0 <= EPOCHS_MAX
             && newest.0 < u32::MAX - EPOCHS_MAX;

@@ -221,7 +221,8 @@ mod tests {
 
     #[test]
     fn operations_are_counted_by_image() {
-        let (mut l, pg) = (Loads::default(), SpgId::default());
+        let mut l = Loads::default();
+        let pg = SpgId::default();
         l.set_queries(by_image(1, 256), OsdId(1));
         let ms = Duration::from_millis;
         l.add(&op("rbd_data.12ab.0000000000000001", op_flags::WRITE), pg, (4096, 0), ms(2));
@@ -243,7 +244,8 @@ mod tests {
 
     #[test]
     fn a_limit_leaves_the_busiest_groups() {
-        let (mut l, pg) = (Loads::default(), SpgId::default());
+        let mut l = Loads::default();
+        let pg = SpgId::default();
         l.set_queries(by_image(counter::READ_BYTES, 2), OsdId(1));
         for (image, bytes) in [("a", 1), ("b", 9), ("c", 5)] {
             let op = op(&format!("rbd_data.{image}.0"), op_flags::READ);

@@ -90,9 +90,11 @@ impl OsdCore {
                 self.queue(store, vec![TxnOp::RemoveColl { coll }].into(), TokenOwner::Nobody);
             }
         }
-        let (first, view) = (family[0], MapView::shared(map));
+        let first = family[0];
+        let view = MapView::shared(map);
         let pgs = if resize == Resize::Split {
-            let (parent, inits) = (parts.remove(0), family.iter().map(|id| self.pg_init(*id)).collect());
+            let parent = parts.remove(0);
+            let inits = family.iter().map(|id| self.pg_init(*id)).collect();
             self.with_pg_ctx(first, store, |ctx| parent.split(inits, &view, ctx))?
         } else {
             let last_merge =
@@ -114,7 +116,8 @@ impl OsdCore {
         store: &dyn ObjectStore,
     ) -> Result<bool, LoadError> {
         let Some(pool) = self.map.pool(pgid.pg.pool) else { return Ok(false) };
-        let (now, last_change) = (pool.pg_num, pool.last_change);
+        let now = pool.pg_num;
+        let last_change = pool.last_change;
         if pgid.pg.seed >= now {
             return Ok(true);
         }

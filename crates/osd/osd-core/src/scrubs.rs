@@ -48,7 +48,9 @@ impl OsdCore {
             && self.phase == Phase::Active
             && self.scrubs.may_start()
         {
-            let (scrubs, now, mono) = (&self.scrubs, self.now, self.mono);
+            let scrubs = &self.scrubs;
+            let now = self.now;
+            let mono = self.mono;
             let due =
                 self.pgs.iter().filter_map(|(id, slot)| Some((slot.pg.scrub_due(scrubs, now, mono)?, *id)));
             if let Some((_, pgid)) = due.min() {

@@ -41,7 +41,8 @@ mod tests {
 
     #[test]
     fn repeated_stalls_keep_the_osd_down_ever_longer_and_a_calm_time_ends_that() {
-        let (mut stalls, mut now) = (Stalls::default(), Duration::from_secs(1000));
+        let mut stalls = Stalls::default();
+        let mut now = Duration::from_secs(1000);
         let mut down_after = |calm_secs| {
             now += Duration::from_secs(calm_secs);
             stalls.begin(now);

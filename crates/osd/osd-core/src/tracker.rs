@@ -389,7 +389,8 @@ mod tests {
     fn what_hangs_is_slow_until_it_is_answered_whether_it_reached_its_pg_or_not() {
         let mut t = OpTracker::default();
         let pgid = SpgId::default();
-        let (a, b) = (op(1, op_flags::WRITE), op(2, op_flags::READ));
+        let a = op(1, op_flags::WRITE);
+        let b = op(2, op_flags::READ);
         t.started(&a, pgid, at(0));
         let waiting = [(at(5_000), &b, pgid)];
         let age = Duration::from_secs(30);

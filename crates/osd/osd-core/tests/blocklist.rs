@@ -25,7 +25,8 @@ fn is_refused(kind: EntityType, address: &str, comes_before_the_map: bool) -> bo
     let maps = [(Epoch(1), map.to_bytes(FEATURES))].into();
     let maps = MOsdMap { fsid: FSID, oldest: Epoch(1), newest: Epoch(1), maps, ..MOsdMap::default() };
 
-    let (session, net) = (SessionId(1), Net::Public);
+    let session = SessionId(1);
+    let net = Net::Public;
     let peer = Box::new(Peer {
         name: EntityName::new(kind, 7),
         entity: "client.admin".into(),
@@ -34,7 +35,8 @@ fn is_refused(kind: EntityType, address: &str, comes_before_the_map: bool) -> bo
         allow_all: true,
         caps: String::new(),
     });
-    let (pg, pool) = (SpgId::replicated(PgId::new(1, 0)), ObjectLocator::pool(PoolId(1)));
+    let pg = SpgId::replicated(PgId::new(1, 0));
+    let pool = ObjectLocator::pool(PoolId(1));
     let read = MOsdOp::new(pg, 0, Epoch(1), pool, "object".into(), vec![OsdOp::read(0, 1)]);
     let mut events = vec![
         OsdEvent::Opened { session, net, peer },
@@ -45,7 +47,9 @@ fn is_refused(kind: EntityType, address: &str, comes_before_the_map: bool) -> bo
     let request = OsdEvent::Message { session, net, msg: Message::new(&read, FEATURES) };
     events.insert(if comes_before_the_map { 1 } else { events.len() }, request);
 
-    let (mut store, mut effects, now) = (MemStore::default(), Vec::new(), (Utime::ZERO, Duration::ZERO));
+    let mut store = MemStore::default();
+    let mut effects = Vec::new();
+    let now = (Utime::ZERO, Duration::ZERO);
     store.queue(Superblock::mkfs(FSID, Fsid([2; 16]), OsdId(0)), CommitToken(0)).unwrap();
     let mut osd = OsdCore::load(OsdConfig::new(OsdId(0)), now, Box::new(|| 7), &mut store).unwrap();
     events.into_iter().for_each(|event| osd.handle(now, event, &mut store, &mut effects));

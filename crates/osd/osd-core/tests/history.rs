@@ -108,7 +108,9 @@ fn ranges(h: &History) -> Vec<(u32, u32)> {
 #[test]
 fn the_newest_map_and_the_longest_history_come_from_whoever_has_them() {
     let c = Cluster::new(50, 7);
-    let (mut a, mut b, fresh) = (Osd::new(0), Osd::new(1), Osd::new(2));
+    let mut a = Osd::new(0);
+    let mut b = Osd::new(1);
+    let fresh = Osd::new(2);
     a.take(&c, 1, 30);
     b.take(&c, 20, 50);
     let h = gather(&[&a, &b, &fresh]).unwrap();
@@ -126,7 +128,8 @@ fn the_newest_map_and_the_longest_history_come_from_whoever_has_them() {
 #[test]
 fn a_damaged_copy_is_passed_over_while_another_store_has_a_whole_one() {
     let c = Cluster::new(50, 7);
-    let (mut a, mut b) = (Osd::new(0), Osd::new(1));
+    let mut a = Osd::new(0);
+    let mut b = Osd::new(1);
     a.take(&c, 1, 50);
     b.take(&c, 1, 50);
     a.spoil(inc_map_oid(Epoch(25)));
@@ -144,8 +147,10 @@ fn a_damaged_copy_is_passed_over_while_another_store_has_a_whole_one() {
 
 #[test]
 fn stores_that_lived_in_different_histories_are_refused() {
-    let (c, other) = (Cluster::new(50, 7), Cluster::new(40, 8));
-    let (mut a, mut b) = (Osd::new(0), Osd::new(1));
+    let c = Cluster::new(50, 7);
+    let other = Cluster::new(40, 8);
+    let mut a = Osd::new(0);
+    let mut b = Osd::new(1);
     a.take(&c, 1, 50);
     b.take(&other, 1, 19);
     assert!(gather(&[&a, &b]).is_ok(), "the same until here");
@@ -162,7 +167,8 @@ fn stores_that_lived_in_different_histories_are_refused() {
 #[test]
 fn other_clusters_and_the_same_osd_twice_and_impossible_ranges_are_refused() {
     let c = Cluster::new(5, 7);
-    let (mut a, mut b) = (Osd::new(0), Osd::new(1));
+    let mut a = Osd::new(0);
+    let mut b = Osd::new(1);
     a.take(&c, 1, 5);
     b.take(&c, 1, 5);
     assert!(matches!(gather(&[&a, &a]), Err(HistoryError::Twice { .. })));

@@ -123,12 +123,23 @@ impl Decode for CopyData {
         if v < 8 {
             return Err(DencError::TooOld { what: "object_copy_data_t", version: v, oldest: 8 });
         }
-        let (size, mtime, attrs) = (d.u64()?, d.get()?, d.get()?);
-        let (data, omap_data, cursor, omap_header) = (d.blob()?, d.blob()?, d.get()?, d.blob()?);
-        let (snaps, snap_seq, flags) = (d.get()?, d.get()?, d.u32()?);
-        let (data_digest, omap_digest, reqids) = (d.u32()?, d.u32()?, d.get()?);
+        let size = d.u64()?;
+        let mtime = d.get()?;
+        let attrs = d.get()?;
+        let data = d.blob()?;
+        let omap_data = d.blob()?;
+        let cursor = d.get()?;
+        let omap_header = d.blob()?;
+        let snaps = d.get()?;
+        let snap_seq = d.get()?;
+        let flags = d.u32()?;
+        let data_digest = d.u32()?;
+        let omap_digest = d.u32()?;
+        let reqids = d.get()?;
         // As in `object_info_t`: 64 bits on the wire, of which 32 are in use.
-        let (seq, truncate_size, reqid_return_codes) = (d.u64()?, d.u64()?, d.get()?);
+        let seq = d.u64()?;
+        let truncate_size = d.u64()?;
+        let reqid_return_codes = d.get()?;
         let truncate_seq = u32::try_from(seq)
             .map_err(|_| DencError::Invalid { what: "object_copy_data_t truncate_seq", value: seq })?;
         Ok(CopyData {
@@ -264,7 +275,8 @@ fn join_maps(a: Bytes, b: Bytes) -> Result<Bytes, Errno> {
     if a.is_empty() || b.is_empty() {
         return Ok(join(a, b));
     }
-    let (mut da, mut db) = (Decoder::new(&a), Decoder::new(&b));
+    let mut da = Decoder::new(&a);
+    let mut db = Decoder::new(&b);
     let n = da.u32().ok().zip(db.u32().ok()).and_then(|(x, y)| x.checked_add(y));
     let n = n.ok_or(Errno::EIO)?;
     Ok([&n.to_le_bytes()[..], da.peek_rest(), db.peek_rest()].concat().into())

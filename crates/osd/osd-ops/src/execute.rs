@@ -328,7 +328,8 @@ fn make_clone(
     snaps: &[SnapId],
     ops: &mut Vec<TxnOp>,
 ) -> ObjectContext {
-    let (coll, old) = (x.env.coll, x.old);
+    let coll = x.env.coll;
+    let old = x.old;
     let id = x.env.snapc.seq;
     let oid = old.oid.at(id);
     // The version that users see is the head's. Watches stay with the head.

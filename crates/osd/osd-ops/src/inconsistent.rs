@@ -234,7 +234,10 @@ impl Decode for InconsistentSnapset {
     const MIN_SIZE: usize = 6;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("inconsistent_snapset_t", 2)?;
-        let (errors, object, extra, missing) = (d.u64()?, d.get()?, d.get()?, d.get()?);
+        let errors = d.u64()?;
+        let object = d.get()?;
+        let extra = d.get()?;
+        let missing = d.get()?;
         let snapset = if version >= 2 { d.get()? } else { Bytes::new() };
         Ok(InconsistentSnapset { errors, object, extra, missing, snapset })
     }
@@ -260,7 +263,10 @@ pub(crate) fn list(findings: Option<&Findings>, request: &Bytes) -> Result<Bytes
     let parse = || -> Result<(u32, bool, ListKey, u64), DencError> {
         let mut d = Decoder::new(request);
         let (_, mut d) = d.open("scrub_ls_arg_t", 1)?;
-        let (interval, snapsets, name, nspace) = (d.u32()?, d.u32()? != 0, d.get()?, d.get()?);
+        let interval = d.u32()?;
+        let snapsets = d.u32()? != 0;
+        let name = d.get()?;
+        let nspace = d.get()?;
         Ok((interval, snapsets, (nspace, name, d.get()?), d.u64()?))
     };
     let (interval, snapsets, after, max) = parse().map_err(|_| Errno::EINVAL)?;

@@ -305,7 +305,10 @@ impl Decode for SnapSet {
         let (v, mut d) = d.open("SnapSet", 3)?;
         let seq = d.get()?;
         d.bool()?;
-        let (snaps, clones, clone_overlap, clone_size) = (d.get()?, d.get()?, d.get()?, d.get()?);
+        let snaps = d.get()?;
+        let clones = d.get()?;
+        let clone_overlap = d.get()?;
+        let clone_size = d.get()?;
         let clone_snaps = if v >= 3 { d.get()? } else { BTreeMap::new() };
         Ok(SnapSet { seq, snaps, clones, clone_overlap, clone_size, clone_snaps })
     }

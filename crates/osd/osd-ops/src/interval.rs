@@ -98,7 +98,8 @@ impl IntervalSet {
             let end = o + l;
             let first = other.m.range(..=o).next_back().map_or(o, |(k, _)| *k);
             for (&bo, &bl) in other.m.range(first..end) {
-                let (s, e) = (bo.max(o), (bo + bl).min(end));
+                let s = bo.max(o);
+                let e = (bo + bl).min(end);
                 if s < e {
                     out.insert(s, e - s);
                 }
@@ -123,7 +124,8 @@ impl Decode for IntervalSet {
         let n = d.count("interval_set", 16)?;
         let mut s = IntervalSet::new();
         for _ in 0..n {
-            let (off, len) = (d.u64()?, d.u64()?);
+            let off = d.u64()?;
+            let len = d.u64()?;
             if off.checked_add(len).is_none() {
                 return Err(DencError::Invalid { what: "interval_set", value: off });
             }

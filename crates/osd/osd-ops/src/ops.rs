@@ -183,7 +183,8 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
         }
         OpCode::OMAP_GET_KEYS => {
             let d = &mut Decoder::new(&op.data);
-            let (after, max) = (d.blob().map_err(bad)?, d.u64().map_err(bad)?);
+            let after = d.blob().map_err(bad)?;
+            let max = d.u64().map_err(bad)?;
             let (pairs, more) = x.omap_scan(ScanFrom::After(&after), b"", max)?;
             done(encoded(64 + pairs.len() * 32, |e| {
                 e.count(pairs.len());
@@ -193,7 +194,8 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
         }
         OpCode::OMAP_GET_VALS => {
             let d = &mut Decoder::new(&op.data);
-            let (after, max) = (d.blob().map_err(bad)?, d.u64().map_err(bad)?);
+            let after = d.blob().map_err(bad)?;
+            let max = d.u64().map_err(bad)?;
             let prefix = d.blob().map_err(bad)?;
             let (pairs, more) = x.omap_vals(&after, &prefix, max)?;
             done(encoded(64 + pairs.iter().map(|(k, v)| k.len() + v.len() + 8).sum::<usize>(), |e| {
@@ -238,7 +240,8 @@ pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
         OpCode::OMAP_RM_RANGE => {
             x.need_visible()?;
             let d = &mut Decoder::new(&op.data);
-            let (first, last) = (d.blob().map_err(bad)?, d.blob().map_err(bad)?);
+            let first = d.blob().map_err(bad)?;
+            let last = d.blob().map_err(bad)?;
             if first < last {
                 x.omap_rm_range(first, last)?;
             } else {
@@ -495,7 +498,8 @@ fn watch(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
 
 fn notify(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     let d = &mut Decoder::new(&op.data);
-    let (mut timeout_secs, mut payload) = (0, Bytes::new());
+    let mut timeout_secs = 0;
+    let mut payload = Bytes::new();
     if d.u32().is_ok()
         && let Ok(t) = d.u32()
     {
@@ -580,7 +584,8 @@ fn list_snaps(x: &mut Exec<'_, '_>) -> Answer {
 fn copy_get(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
     x.need_visible()?;
     let d = &mut Decoder::new(&op.data);
-    let (mut cursor, max): (CopyCursor, u64) = (d.get().map_err(bad)?, d.u64().map_err(bad)?);
+    let mut cursor: CopyCursor = d.get().map_err(bad)?;
+    let max: u64 = d.u64().map_err(bad)?;
     let mut r = CopyData {
         size: x.info.size,
         mtime: x.info.mtime,

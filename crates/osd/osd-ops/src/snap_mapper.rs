@@ -81,7 +81,8 @@ impl SnapMapper {
             return ops.push(self.omap_add(clone, snaps));
         }
         let coll = self.coll;
-        let (name, value) = (Bytes::from_static(SNAPS_ATTR), denc::to_bytes(snaps, Features::ALL));
+        let name = Bytes::from_static(SNAPS_ATTR);
+        let value = denc::to_bytes(snaps, Features::ALL);
         ops.push(TxnOp::SetAttr { coll, oid: in_pool(clone, CLONES_POOL), name, value });
         ops.extend(snaps.iter().map(|s| TxnOp::Touch { coll, oid: in_pool(clone, snap_pool(*s)) }));
     }
@@ -155,12 +156,14 @@ impl SnapMapper {
     /// At level 2: the ops that move up to `max` clones out of the omap. The last step removes its object,
     /// and from then on there are none.
     pub fn convert(&self, store: &dyn ObjectStore, max: usize) -> Result<Vec<TxnOp>, Errno> {
-        let (coll, oid) = (self.coll, Self::object());
+        let coll = self.coll;
+        let oid = Self::object();
         let Some(pairs) = self.omap_page(store, None, max)? else { return Ok(Vec::new()) };
         if pairs.is_empty() {
             return Ok(vec![TxnOp::Remove { coll, oid }]);
         }
-        let (mut ops, mut keys) = (Vec::new(), Vec::new());
+        let mut ops = Vec::new();
+        let mut keys = Vec::new();
         for (key, value) in pairs {
             if key.starts_with(b"O")
                 && let Ok(clone) = denc::from_bytes::<HObject>(&key.slice(1..))
@@ -233,7 +236,8 @@ mod tests {
 
     #[test]
     fn the_conversion_respects_what_was_trimmed_at_any_of_its_steps() {
-        let (mapper, both) = (SnapMapper::new(coll(0)), [SnapId(7), SnapId(5)]);
+        let mapper = SnapMapper::new(coll(0));
+        let both = [SnapId(7), SnapId(5)];
         for trim_at in 0..6 {
             let mut store = MemStore::with_coll(coll(0));
             for hash in 0..4 {

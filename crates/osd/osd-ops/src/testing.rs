@@ -134,7 +134,9 @@ impl MemStore {
                 let s = c.get(src).unwrap_or_else(|| panic!("clone of absent {src}")).clone();
                 let end = (*src_off + *len).min(s.data.len() as u64);
                 let part = Bytes::copy_from_slice(&s.data[(*src_off).min(end) as usize..end as usize]);
-                let (coll, oid, off) = (*coll, dst.clone(), *dst_off);
+                let coll = *coll;
+                let oid = dst.clone();
+                let off = *dst_off;
                 self.apply_op(&TxnOp::Write { coll, oid, off, data: part });
             }
             TxnOp::OmapSet { coll, oid, pairs } => {
@@ -324,7 +326,8 @@ impl Harness {
     /// When versions or states that come out do not fit together.
     pub fn run_on(&mut self, target: &HObject, ops: &[messages::OsdOp]) -> crate::OpOutcome {
         let fail = |e: types::Errno| crate::OpOutcome { result: e.negated(), ..Default::default() };
-        let (oid, snapid) = (target.head(), target.snap);
+        let oid = target.head();
+        let snapid = target.snap;
         let class = match crate::admit(target, self.flags, ops, &self.limits) {
             Ok(c) => c,
             Err(e) => return fail(e),

@@ -146,12 +146,14 @@ impl<'a> Work<'a> {
         for p in self.data.iter().filter(|p| touches(p)) {
             match p {
                 Patch::Data { off: o, data } => {
-                    let (s, e) = ((*o).max(off), (o + data.len() as u64).min(off + len));
+                    let s = (*o).max(off);
+                    let e = (o + data.len() as u64).min(off + len);
                     out[(s - off) as usize..(e - off) as usize]
                         .copy_from_slice(&data[(s - o) as usize..(e - o) as usize]);
                 }
                 Patch::Zero { off: o, len: l } => {
-                    let (s, e) = ((*o).max(off), o.saturating_add(*l).min(off + len));
+                    let s = (*o).max(off);
+                    let e = o.saturating_add(*l).min(off + len);
                     out[(s - off) as usize..(e - off) as usize].fill(0);
                 }
             }

@@ -28,7 +28,8 @@ impl Authenticator {
     pub fn new(config: &Config, tickets: Rc<RefCell<TicketStore>>, env: Rc<dyn Env>) -> Authenticator {
         let allowing =
             |option| Rc::new(AuthConfig { modes: modes(&config.str(option)), ..Default::default() });
-        let (for_clients, for_daemons) = (allowing("ms_service_mode"), allowing("ms_cluster_mode"));
+        let for_clients = allowing("ms_service_mode");
+        let for_daemons = allowing("ms_cluster_mode");
         Authenticator { tickets, env, for_clients, for_daemons, quiet_until: Rc::default() }
     }
 

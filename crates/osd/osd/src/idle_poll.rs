@@ -72,7 +72,8 @@ mod tests {
 
     /// Writes each 10 ms for 10 s, and counts the polls. Every `nth` is preempted.
     fn polls_of_1000_writes(nth: u32) -> u32 {
-        let (mut poll, mut polls) = (IdlePoll { window: WINDOW, ..IdlePoll::default() }, 0u32);
+        let mut poll = IdlePoll { window: WINDOW, ..IdlePoll::default() };
+        let mut polls = 0u32;
         for now in (0..1000).map(|i| START + i * Duration::from_millis(10)) {
             poll.committed(now, 1);
             if poll.start(now).is_some() {

@@ -110,7 +110,8 @@ fn data_bytes(config: &Config, opts: &DiskOptions) -> std::io::Result<u64> {
 
 /// The place and size of a new db device, if the options ask for one.
 fn db(config: &Config, dir: &Path) -> anyhow::Result<Option<(PathBuf, u64)>> {
-    let (path, bytes) = (config.str("bluestore_block_db_path"), config.uint("bluestore_block_db_size"));
+    let path = config.str("bluestore_block_db_path");
+    let bytes = config.uint("bluestore_block_db_size");
     if path.is_empty() && !config.bool("bluestore_block_db_create") {
         return Ok(None);
     }

@@ -134,7 +134,8 @@ fn listen(config: &Config, number: i32) -> anyhow::Result<Rc<Shell>> {
     let devices = Devices::probe(config);
     let options = DiskOptions { is_rotational: devices.is_rotational, ..disk_options(config) };
     let mut store = DiskStore::open(&options, Arc::new(move || hook.notify_one()))?;
-    let (ms, replayed) = (mounting.elapsed().as_millis(), store.counters().journal_used_bytes);
+    let ms = mounting.elapsed().as_millis();
+    let replayed = store.counters().journal_used_bytes;
     tracing::info!("mounted the store in {ms} ms, and replayed {replayed} bytes of its journal");
     if store.statfs().available == 0 {
         // The replayed changes may claim all of the reserve, until they are written down.
@@ -154,7 +155,8 @@ fn listen(config: &Config, number: i32) -> anyhow::Result<Rc<Shell>> {
     let tickets = TicketStore::new(name, key.clone(), &wanted).shared();
     let nonce = System::random_u64() as u32;
     let authenticator = Authenticator::new(config, tickets.clone(), env.clone());
-    let (watchdog, io_watch) = (Watchdog::default(), store.watch());
+    let watchdog = Watchdog::default();
+    let io_watch = store.watch();
     let shell = Shell::new(store, env.clone(), authenticator, watchdog.clone());
     let make = |net| messenger(&shell, net, number, nonce, config);
     let nets = Messengers {
@@ -220,7 +222,8 @@ const ENOENT: i32 = 2;
 /// The admin socket's commands: stock's common ones, and the OSD's own through the core.
 fn register_commands(shell: &Rc<Shell>, process: &Process) {
     let on_change: runtime::common::OnChange = {
-        let (shell, config) = (Rc::downgrade(shell), process.config.clone());
+        let shell = Rc::downgrade(shell);
+        let config = process.config.clone();
         Rc::new(move |names: &[String]| {
             let Some(shell) = shell.upgrade() else { return Err((108, "stopping".to_owned())) };
             shell.tell_config();
@@ -301,7 +304,8 @@ mod tests {
             &mut store,
         )
         .unwrap();
-        let (cmd, mut effects) = (Box::new(serde_json::json!({ "prefix": "config show" })), Vec::new());
+        let cmd = Box::new(serde_json::json!({ "prefix": "config show" }));
+        let mut effects = Vec::new();
         core.handle(now, OsdEvent::Command { id: 1, cmd }, &mut store, &mut effects);
         let Some(OsdEffect::CommandReply { outbl, .. }) = effects.first() else { panic!("{effects:?}") };
         serde_json::from_slice(outbl).unwrap()

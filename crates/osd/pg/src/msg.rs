@@ -435,7 +435,9 @@ impl ShardData {
     }
     fn decode_split(d: &mut Decoder<'_>, data: &Bytes) -> Result<Self, DencError> {
         let (_, mut d) = d.open("pg shard data", 1)?;
-        let (id, found, lengths) = (d.u64()?, d.bool()?, d.get::<Vec<u32>>()?);
+        let id = d.u64()?;
+        let found = d.bool()?;
+        let lengths = d.get::<Vec<u32>>()?;
         let mut payload = Decoder::new(data);
         let data = lengths.into_iter().map(|len| payload.take(len as usize)).collect::<Result<_, _>>()?;
         payload.expect_end("shard data")?;
@@ -459,9 +461,13 @@ impl RepOp {
     }
     fn decode_split(d: &mut Decoder<'_>, data: &Bytes) -> Result<Self, DencError> {
         let (version, mut d) = d.open("pg replicated op", 2)?;
-        let (seq, entries, meta) = (d.u64()?, d.get()?, d.blob()?);
+        let seq = d.u64()?;
+        let entries = d.get()?;
+        let meta = d.blob()?;
         let txn = Transaction::decode_split(&meta, data)?;
-        let (trim_to, counters, last_user_version) = (d.get()?, d.get()?, d.u64()?);
+        let trim_to = d.get()?;
+        let counters = d.get()?;
+        let last_user_version = d.u64()?;
         let (reserved_bytes, stable_to) =
             if version >= 2 { (d.u64()?, d.get()?) } else { (0, EVersion::ZERO) };
         Ok(RepOp { seq, entries, txn, trim_to, counters, last_user_version, reserved_bytes, stable_to })

@@ -183,7 +183,8 @@ pub fn stored_epoch(store: &dyn ObjectStore, pgid: SpgId) -> Result<Epoch, PgErr
     Ok(load_info(store, pgid)?.epoch)
 }
 pub(crate) fn load_info(store: &dyn ObjectStore, pgid: SpgId) -> Result<StoredInfo, PgError> {
-    let (coll, oid) = (CollId::Pg(pgid), meta_object(pgid));
+    let coll = CollId::Pg(pgid);
+    let oid = meta_object(pgid);
     let value = store.omap_get(coll, &oid, INFO_KEY)?.ok_or(PgError::NoInfo(pgid))?;
     let mut stored: StoredInfo = from_bytes_exact(&value)?;
     let info = &mut stored.info;
@@ -239,9 +240,11 @@ pub(crate) struct Loaded {
     pub missing: Missing,
 }
 pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) -> Result<Loaded, PgError> {
-    let (coll, oid) = (CollId::Pg(pgid), meta_object(pgid));
+    let coll = CollId::Pg(pgid);
+    let oid = meta_object(pgid);
     let mut out = Loaded { past: Vec::new(), log: PgLog::default(), missing: Missing::default() };
-    let (mut entries, mut dups): (Vec<LogEntry>, Vec<LogDup>) = (Vec::new(), Vec::new());
+    let mut entries: Vec<LogEntry> = Vec::new();
+    let mut dups: Vec<LogDup> = Vec::new();
     let mut after: Option<Bytes> = None;
     loop {
         let page = store.omap_list(coll, &oid, after.as_deref(), 512)?;
@@ -395,7 +398,8 @@ impl MetaDelta {
         self.set.push((Bytes::from_static(INFO_KEY), e.finish()));
     }
     pub fn into_txn(self, pgid: SpgId, txn: &mut Transaction) {
-        let (coll, oid) = (CollId::Pg(pgid), meta_object(pgid));
+        let coll = CollId::Pg(pgid);
+        let oid = meta_object(pgid);
         for (first, last) in self.rm_ranges {
             txn.push(TxnOp::OmapRmRange { coll, oid: oid.clone(), first, last });
         }
@@ -418,15 +422,18 @@ mod tests {
     #[test]
     fn a_log_of_level_2_has_its_saved_bytes_and_loads() {
         let pgid = SpgId::replicated(PgId::new(1, 0));
-        let (coll, mut store) = (CollId::Pg(pgid), MemStore::default());
+        let coll = CollId::Pg(pgid);
+        let mut store = MemStore::default();
         store.apply(&vec![TxnOp::CreateColl { coll }].into());
         let mut apply = |fill: &dyn Fn(&mut MetaDelta)| {
-            let (mut meta, mut txn) = (MetaDelta::default(), Transaction::new());
+            let mut meta = MetaDelta::default();
+            let mut txn = Transaction::new();
             fill(&mut meta);
             meta.into_txn(pgid, &mut txn);
             store.apply(&txn);
         };
-        let (mut info, mut log) = (PgInfo::new(pgid), PgLog::default());
+        let mut info = PgInfo::new(pgid);
+        let mut log = PgLog::default();
         for tid in 1..=4 {
             let reqid = ReqId { name: EntityName::client(7), tid, inc: 0 };
             let entry = LogEntry { version: EVersion::new(3, tid), reqid, ..LogEntry::default() };

@@ -59,9 +59,11 @@ mod tests {
     #[test]
     fn it_answers_as_a_map_in_any_order() {
         let mut rng = rng::Rng::new(1);
-        let (mut index, mut model) = (RequestIndex::default(), BTreeMap::new());
+        let mut index = RequestIndex::default();
+        let mut model = BTreeMap::new();
         for _ in 0..5000 {
-            let (name, inc) = (EntityName::client(rng.below(2)), rng.below(2) as i32);
+            let name = EntityName::client(rng.below(2));
+            let inc = rng.below(2) as i32;
             let id = ReqId { name, inc, tid: rng.below(12) };
             let version = EVersion { epoch: Epoch(1), version: rng.below(2) };
             assert_eq!(index.get(&id), model.get(&id).copied());

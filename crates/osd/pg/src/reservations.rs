@@ -72,7 +72,8 @@ impl Reserver {
         }
     }
     fn dump(&self) -> Value {
-        let (mut in_progress, mut queues) = (Vec::new(), BTreeMap::<u8, Vec<Value>>::new());
+        let mut in_progress = Vec::new();
+        let mut queues = BTreeMap::<u8, Vec<Value>>::new();
         for (pgid, r) in self.ranked() {
             let item = json!({ "item": pgid.to_string(), "prio": r.priority, "can_preempt": true });
             let list = if r.held { &mut in_progress } else { queues.entry(r.priority).or_default() };

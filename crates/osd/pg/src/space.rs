@@ -388,7 +388,8 @@ mod tests {
 
     #[test]
     fn a_new_life_of_the_member_is_asked_anew() {
-        let (mut p, mut m) = (SpaceReservations::new(5), SpaceReservations::new(6));
+        let mut p = SpaceReservations::new(5);
+        let mut m = SpaceReservations::new(6);
         let osd = OsdId(3);
         assert!(!p.may_send(osd, Epoch(10), data(100)));
         let (_, q) = p.questions().pop().unwrap();
@@ -403,8 +404,11 @@ mod tests {
 
     #[test]
     fn a_large_need_holds_up_nobody_and_is_forgotten_with_its_client() {
-        let (mut p, mut m) = (SpaceReservations::new(5), SpaceReservations::new(6));
-        let (member, primary, available) = (OsdId(3), OsdId(1), 10 * MIB);
+        let mut p = SpaceReservations::new(5);
+        let mut m = SpaceReservations::new(6);
+        let member = OsdId(3);
+        let primary = OsdId(1);
+        let available = 10 * MIB;
         let request = |p: &mut SpaceReservations, m: &mut SpaceReservations, bytes: u64| {
             let may = p.may_send(member, Epoch(1), data(bytes));
             p.questions().into_iter().for_each(|(_, q)| assert!(!m.on_message(primary, q)));

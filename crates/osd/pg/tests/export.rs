@@ -79,7 +79,8 @@ fn every_cut_and_every_flipped_bit_is_refused_with_its_cause() {
 #[test]
 fn a_record_that_is_left_out_of_the_file_is_noticed() {
     let all = records();
-    let (before, behind) = (written(&all[..1]).len(), written(&all[..2]).len());
+    let before = written(&all[..1]).len();
+    let behind = written(&all[..2]).len();
     let mut file = written(&all);
     file.drain(before..behind);
     assert!(matches!(read(&file), Err(FormatError::Checksum(_))));

@@ -180,7 +180,8 @@ const ROWS: &[Row] = &[
 #[test]
 fn merging_follows_the_table() {
     for r in ROWS {
-        let (mut l, mut m) = (log(r.ours), missing(r.lacks));
+        let mut l = log(r.ours);
+        let mut m = missing(r.lacks);
         let theirs = entries(r.theirs);
         let got = merge_log(&mut l, &mut m, &HObject::MAX, v(r.since), &theirs).expect(r.what);
         l.check_invariants();

@@ -212,7 +212,8 @@ fn the_messages_of_each_level_have_their_saved_bytes() {
             let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
             let wire = m.at_level(*level);
             assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
-            let (name, h) = (m.body.name(), &wire.header);
+            let name = m.body.name();
+            let h = &wire.header;
             text += &format!("{name} {}/{} {}:{}\n", h.version, h.compat, hex(&wire.front), hex(&wire.data));
         }
         let path = format!("{}/tests/saved/level-{level}.txt", env!("CARGO_MANIFEST_DIR"));

@@ -198,7 +198,8 @@ impl State {
         let mut done = 0;
         while done < data.len() {
             let at = off + done as u64;
-            let (unit, skip) = (at / UNIT_BYTES, (at % UNIT_BYTES) as usize);
+            let unit = at / UNIT_BYTES;
+            let skip = (at % UNIT_BYTES) as usize;
             let n = (UNIT_BYTES as usize - skip).min(data.len() - done);
             // A piece that stays in memory must not keep a whole receive buffer alive.
             let piece = Bytes::copy_from_slice(&data[done..done + n]);
@@ -254,7 +255,8 @@ impl State {
                 if off <= start && (stop <= end || end == size) {
                     self.set_unit(object_id, first + i as u64, UnitLocation::Hole, None)?;
                 } else {
-                    let (a, b) = (off.max(start) - start, end.min(stop) - start);
+                    let a = off.max(start) - start;
+                    let b = end.min(stop) - start;
                     self.patch_unit(object_id, first + i as u64, a as usize, &ZEROS[..(b - a) as usize])?;
                 }
             }
@@ -433,7 +435,8 @@ impl State {
         let cur = self.cur;
         let mut new = Usage { slack: self.slack(from)?, ..Usage::default() };
         let source = self.node(from);
-        let (rec, mut chunks) = (source.rec.clone(), source.chunks.clone());
+        let rec = source.rec.clone();
+        let mut chunks = source.chunks.clone();
         for (idx, chunk) in chunks.iter_mut().filter_map(|(idx, slot)| Some((*idx, slot.chunk.as_mut()?))) {
             self.deferred_units += chunk.mem_units().len() as u64;
             new.units += chunk.allocated() as i64;
@@ -477,7 +480,8 @@ impl State {
         let mut at = 0;
         let mut parts: Vec<(u64, Part)> = Vec::new();
         while at < len {
-            let (s, d) = (src_off + at, dst_off + at);
+            let s = src_off + at;
+            let d = dst_off + at;
             let aligned = s % UNIT_BYTES == 0 && d % UNIT_BYTES == 0 && len - at >= UNIT_BYTES;
             // Never beyond one unit of either side.
             let n = (UNIT_BYTES - s % UNIT_BYTES).min(UNIT_BYTES - d % UNIT_BYTES).min(len - at);

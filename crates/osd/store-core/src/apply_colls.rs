@@ -47,7 +47,8 @@ impl State {
     pub fn split_coll(&mut self, parent: CollId, child: CollId, bits: u8) {
         assert!(self.level >= levels::StorageLevel::V2 && pool_of(parent) == pool_of(child));
         let range = hash_range(child, bits);
-        let (mut new, empty) = (self.empty_coll(), self.empty_coll());
+        let mut new = self.empty_coll();
+        let empty = self.empty_coll();
         new.adopt(&range, self.coll_mut(parent));
         self.coll_mut(parent).adopt(&range, &empty);
         self.insert_coll(child, new);

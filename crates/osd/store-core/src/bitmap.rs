@@ -65,7 +65,8 @@ impl Bits {
     /// Sets or clears a run of this group. Answers how many bits changed.
     pub fn fill(&mut self, (start, n): Run, used: bool) -> u32 {
         let mut at = (start % GROUP_UNITS) as u32;
-        let (end, mut changed) = (at + n, 0);
+        let end = at + n;
+        let mut changed = 0;
         while at < end {
             let width = (64 - at % 64).min(end - at);
             let mask = u64::MAX >> (64 - width) << (at % 64);
@@ -247,8 +248,9 @@ impl Bitmap {
     /// The first free run of at least `least` units at or behind `from` in its known group, cut to `most`.
     pub fn find_in_group(&self, from: u64, least: u32, most: u32) -> Option<Run> {
         let g = group_of(from);
-        let (base, units, mut at) =
-            (u64::from(g) * GROUP_UNITS, self.group_units(g), (from % GROUP_UNITS) as u32);
+        let base = u64::from(g) * GROUP_UNITS;
+        let units = self.group_units(g);
+        let mut at = (from % GROUP_UNITS) as u32;
         let group = &self.groups[g as usize];
         let Some(bits) = &group.bits else {
             return (group.used == 0 && units - at >= least).then(|| (from, most.min(units - at)));
@@ -294,11 +296,14 @@ mod tests {
     #[test]
     fn agrees_with_one_flag_for_each_unit() {
         let units = 2 * GROUP_UNITS + 700;
-        let (mut rng, mut map, mut model) = (Rng::new(1), Bitmap::new(units), vec![false; units as usize]);
+        let mut rng = Rng::new(1);
+        let mut map = Bitmap::new(units);
+        let mut model = vec![false; units as usize];
         for _ in 0..600 {
             let start = rng.below(units);
             let most = if rng.one_in(20) { 40_000 } else { 300 };
-            let (n, used) = ((1 + rng.below(most)).min(units - start), !rng.one_in(3));
+            let n = (1 + rng.below(most)).min(units - start);
+            let used = !rng.one_in(3);
             let part = &mut model[start as usize..(start + n) as usize];
             assert_eq!(
                 map.fill((start, n as u32), used) as usize,

@@ -148,7 +148,8 @@ impl State {
         assert!(self.checkpoint.is_none());
         self.retire(usize::MAX);
         self.space.evict(self.config.space_cache_bytes);
-        let (mut absorbed, mut absorbed_data) = (Vec::new(), Vec::new());
+        let mut absorbed = Vec::new();
+        let mut absorbed_data = Vec::new();
         for w in self.waiting.drain(..) {
             absorbed.push(w.token);
             absorbed_data.extend(w.data);
@@ -251,7 +252,9 @@ impl State {
         gone: &[(KeySpace, HObject)],
         items: &mut VecDeque<Item>,
     ) {
-        let (mut omap, mut objects, mut extents) = (Vec::new(), Vec::new(), Vec::new());
+        let mut omap = Vec::new();
+        let mut objects = Vec::new();
+        let mut extents = Vec::new();
         for object_id in std::mem::take(&mut self.killed) {
             for (class, list) in [(keys::OMAP, &mut omap), (keys::CHUNK, &mut extents)] {
                 let (first, end) = keys::object_range(class, object_id);
@@ -355,7 +358,8 @@ impl State {
 
     fn index_slice(&mut self, c: &mut Checkpoint, writes: &mut Vec<UnitWrite>) -> Result<(), WriteError> {
         let durable = self.tree.root.as_ref();
-        let (space, db) = (&mut self.space, self.db.as_mut());
+        let space = &mut self.space;
+        let db = self.db.as_mut();
         let mut cx = Ctx { io: &mut self.io, durable, cache: &mut self.tree.cache, space, db };
         if c.phase == Phase::Prefetch {
             cx.io.begin_attempt(&c.fetch);

@@ -59,7 +59,8 @@ impl Coll {
     }
     /// Reads that. Also answers false when it has no usage, as in the first release.
     pub fn parse(id: CollId, value: &Bytes) -> Result<(Coll, bool), DencError> {
-        let (mut coll, mut d) = (Coll::new(KeySpace::Named(id)), Decoder::new(value));
+        let mut coll = Coll::new(KeySpace::Named(id));
+        let mut d = Decoder::new(value);
         if !d.is_empty() {
             coll.usage = d.get()?;
         }

@@ -38,7 +38,8 @@ pub fn empty_map(units: u64) -> Bitmap {
 
 /// Refuses a db device that is missing, too small, or somebody else's.
 pub fn check(dev: &dyn ReadDevice, superblock: &Superblock) -> Result<(), OpenError> {
-    let (have, need) = (dev.size(Dev::Db), superblock.db.map_or(0, |db| db.units * UNIT_BYTES));
+    let have = dev.size(Dev::Db);
+    let need = superblock.db.map_or(0, |db| db.units * UNIT_BYTES);
     if have == 0 {
         return if need == 0 { Ok(()) } else { Err(OpenError::LostDb(need)) };
     }

@@ -120,12 +120,15 @@ impl State {
             Scope::Extents,
             &mut walked,
         )?;
-        let (mut leaked, mut unmarked, mut damaged) = (0, 0, 0);
+        let mut leaked = 0;
+        let mut unmarked = 0;
+        let mut damaged = 0;
         for (space, used) in
             [&mut self.space].into_iter().chain(&mut self.db).zip([&walk.used, &walk.db_used])
         {
             for g in 0..space.units().div_ceil(GROUP_UNITS) as u32 {
-                let (stored, found) = (space.bits(&mut self.io, g), used.bits(g));
+                let stored = space.bits(&mut self.io, g);
+                let found = used.bits(g);
                 leaked += u64::from(stored.beyond(&found));
                 unmarked += u64::from(found.beyond(&stored));
                 space.evict(self.config.space_cache_bytes);
@@ -163,8 +166,9 @@ impl State {
         if !self.refs.in_tree {
             return Ok(0);
         }
-        let (mut from, mut wrong, mut unseen) =
-            (Bytes::from_static(&[keys::REFS]), 0, walk.refs.regions.len());
+        let mut from = Bytes::from_static(&[keys::REFS]);
+        let mut wrong = 0;
+        let mut unseen = walk.refs.regions.len();
         loop {
             let some = self.index_scan(&from, &[keys::REFS + 1], BATCH)?;
             for (key, value) in &some {
@@ -184,7 +188,8 @@ impl State {
     /// Reads both copies of every page, and notes a repair for each bad one.
     pub fn check_pages(&mut self, progress: &mut dyn FnMut(Progress)) -> Result<(), OpenError> {
         let total = (self.index_units - self.mirror_units) * UNIT_BYTES;
-        let (mut next, mut done) = (Some(Bytes::new()), 0);
+        let mut next = Some(Bytes::new());
+        let mut done = 0;
         while let Some(key) = next {
             next = self.scrub_path(&key)?;
             done += UNIT_BYTES;
@@ -244,7 +249,8 @@ impl State {
         faults: &mut Vec<Fault>,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), StoreError> {
-        let (mut done, total) = (0, self.data_units * UNIT_BYTES);
+        let mut done = 0;
+        let total = self.data_units * UNIT_BYTES;
         for coll in self.colls.keys().copied().collect::<Vec<_>>() {
             self.for_each_object(coll, |s, object_id| {
                 for (off, len) in s.extents(object_id, 0, u64::MAX)? {

@@ -56,7 +56,9 @@ impl State {
     /// Those pages, the leaf last, and that key.
     pub fn path_to(&mut self, key: &[u8]) -> Result<(Vec<PageRef>, Option<Bytes>), TreeError> {
         let Some(root) = self.tree.root.clone() else { return Ok((Vec::new(), None)) };
-        let (mut path, mut next, mut above) = (vec![root], None, MAX_LEVEL);
+        let mut path = vec![root];
+        let mut next = None;
+        let mut above = MAX_LEVEL;
         // The leaves are not loaded: they would push the pages that are in use out of the cache.
         while above > 1 {
             let at = path.last().expect("never empty");

@@ -272,8 +272,11 @@ impl Header {
         d.u16().ok()?;
         let crc = d.u32().ok()?;
         let uuid = Fsid::decode(&mut d).ok()?;
-        let (seq, len) = (d.u64().ok()?, d.u64().ok()?);
-        let (txns, meta_len, payload_len) = (d.u32().ok()?, d.u32().ok()?, d.u32().ok()?);
+        let seq = d.u64().ok()?;
+        let len = d.u64().ok()?;
+        let txns = d.u32().ok()?;
+        let meta_len = d.u32().ok()?;
+        let payload_len = d.u32().ok()?;
         d.u32().ok()?;
         let body = meta_len as usize + payload_len as usize;
         (len == record_len(body)).then_some(Header {
@@ -297,7 +300,8 @@ pub fn is_foreign(first_unit: &Bytes, uuid: Fsid) -> bool {
 
 /// Checks a whole record's checksum and reads its transactions.
 pub fn decode_record(h: &Header, bytes: &Bytes) -> Result<Vec<Vec<JournalOp>>, DencError> {
-    let (meta, payload) = (h.meta_len as usize, h.payload_len as usize);
+    let meta = h.meta_len as usize;
+    let payload = h.payload_len as usize;
     let end = HEADER_BYTES + meta + payload;
     if bytes.len() < end {
         return Err(DencError::Short { what: "journal record", need: end, have: bytes.len() });
@@ -308,7 +312,8 @@ pub fn decode_record(h: &Header, bytes: &Bytes) -> Result<Vec<Vec<JournalOp>>, D
     }
     let meta_bytes = bytes.slice(HEADER_BYTES..HEADER_BYTES + meta);
     let payload_bytes = bytes.slice(HEADER_BYTES + meta..end);
-    let (mut d, mut p) = (Decoder::new(&meta_bytes), Decoder::new(&payload_bytes));
+    let mut d = Decoder::new(&meta_bytes);
+    let mut p = Decoder::new(&payload_bytes);
     let mut txns = Vec::new();
     for _ in 0..h.txns {
         let mut t = d.sub("journal transaction")?;
@@ -347,7 +352,9 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
             continue;
         }
         d.skip(1)?;
-        let (coll, oid, off) = (d.get()?, d.get()?, d.u64()?);
+        let coll = d.get()?;
+        let oid = d.get()?;
+        let off = d.u64()?;
         let mut segs = Vec::new();
         for _ in 0..d.count("pieces of a write", 5)? {
             segs.push(match d.u8()? {
@@ -357,7 +364,8 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
                 }
                 1 => {
                     let n = d.count("runs", 12)?;
-                    let (mut runs, mut units) = (Vec::with_capacity(n), 0u64);
+                    let mut runs = Vec::with_capacity(n);
+                    let mut units = 0u64;
                     for _ in 0..n {
                         let run: Run = (d.u64()?, d.u32()?);
                         units += u64::from(run.1);

@@ -373,7 +373,8 @@ impl State {
         };
         let mut batch = None;
         if !self.waiting.is_empty() {
-            let (mut n, mut body) = (0, 0);
+            let mut n = 0;
+            let mut body = 0;
             for w in &self.waiting {
                 if n > 0 && body + w.bytes.len() > group_max {
                     break;
@@ -399,7 +400,9 @@ impl State {
         batch
     }
     fn build_commit(&mut self, n: usize, len: u64, skipped: u64) -> IoBatch {
-        let (mut tokens, mut txns, mut data) = (Vec::with_capacity(n), Vec::with_capacity(n), Vec::new());
+        let mut tokens = Vec::with_capacity(n);
+        let mut txns = Vec::with_capacity(n);
+        let mut data = Vec::new();
         for w in self.waiting.drain(..n) {
             tokens.push(w.token);
             self.waiting_bytes -=

@@ -64,7 +64,8 @@ impl State {
         }
         let end_key =
             if end.max { keys::behind(&keys::object_prefix(space)) } else { keys::object(space, end) };
-        let (mut key, mut lower) = (keys::object(space, from), Bound::Included(from.clone()));
+        let mut key = keys::object(space, from);
+        let mut lower = Bound::Included(from.clone());
         let mut batch = max.saturating_sub(out.len()).min(BATCH);
         while out.len() < max {
             let pairs = self.index_scan(&key, &end_key, batch)?;

@@ -162,7 +162,9 @@ impl Decode for Chunk {
         let mut c = Chunk::default();
         let mut at = 0;
         while !d.is_empty() {
-            let (start, n, kind) = (d.u8()? as usize, d.u8()? as usize, d.u8()?);
+            let start = d.u8()? as usize;
+            let n = d.u8()? as usize;
+            let kind = d.u8()?;
             if start < at || n == 0 || start + n > CHUNK_UNITS {
                 return Err(bad(start as u64));
             }
@@ -237,7 +239,9 @@ impl Encode for Rec {
 impl Decode for Rec {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("object record", 1)?;
-        let (object_id, size, header) = (d.u64()?, d.u64()?, d.blob()?);
+        let object_id = d.u64()?;
+        let size = d.u64()?;
+        let header = d.blob()?;
         let n = d.count("xattrs", 8)?;
         let mut attrs: Vec<(Bytes, Bytes)> = Vec::with_capacity(n);
         for _ in 0..n {
@@ -280,7 +284,8 @@ impl OmapLayer {
         if last.as_ref().is_some_and(|l| *l <= first) {
             return;
         }
-        let (from, end) = (OmapKey::new(&first), last.as_deref().map(OmapKey::new));
+        let from = OmapKey::new(&first);
+        let end = last.as_deref().map(OmapKey::new);
         let range = (Bound::Included(&from), end.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
         for key in self.map.range::<OmapKey, _>(range).map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.map.remove(&key);
@@ -291,7 +296,8 @@ impl OmapLayer {
             Some(l) => self.dels.partition_point(|d| d.0 <= *l),
             None => self.dels.len(),
         };
-        let (mut first, mut last) = (first, last);
+        let mut first = first;
+        let mut last = last;
         for (a, b) in self.dels.drain(from..to.max(from)) {
             first = first.min(a);
             last = match (last, b) {

@@ -22,7 +22,8 @@ pub struct OmapKey {
 impl OmapKey {
     /// A copy of these bytes.
     pub fn new(key: &[u8]) -> OmapKey {
-        let (mut head, len) = ([0; HEAD_BYTES], key.len().min(HEAD_BYTES));
+        let mut head = [0; HEAD_BYTES];
+        let len = key.len().min(HEAD_BYTES);
         head[..len].copy_from_slice(&key[..len]);
         OmapKey { head, head_len: len as u8, long: (key.len() > len).then(|| Bytes::copy_from_slice(key)) }
     }
@@ -57,7 +58,8 @@ mod tests {
         let mut rng = rng::Rng::new(1);
         let mut key = || (0..rng.below(20)).map(|_| u8::from(rng.one_in(12))).collect::<Vec<u8>>();
         for _ in 0..5000 {
-            let (a, b) = (key(), key());
+            let a = key();
+            let b = key();
             assert_eq!(OmapKey::new(&a).as_slice(), a);
             assert_eq!(OmapKey::new(&a).cmp(&OmapKey::new(&b)), a.cmp(&b), "{a:?}, {b:?}");
         }

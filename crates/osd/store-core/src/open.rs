@@ -175,7 +175,8 @@ pub fn open_checkpoint(
         let layout = tree.get(&mut io, &key)?.map(|value| denc::from_bytes_exact(&value));
         Ok(layout.transpose().map_err(format)?.unwrap_or_default())
     };
-    let (layout, db_layout) = (layout_at(keys::layout())?, layout_at(keys::db_layout())?);
+    let layout = layout_at(keys::layout())?;
+    let db_layout = layout_at(keys::db_layout())?;
     let mut stored = |base, units, layout: &Layout, at| {
         let space =
             (mode == Mode::Normal).then(|| Space::from_stored(&mut io, base, units, layout.clone(), at));
@@ -190,7 +191,8 @@ pub fn open_checkpoint(
         rebuilt.rebuilt = true;
         db = Some(rebuilt);
     }
-    let (mut index_units, mut mirror_units) = (superblock.index_units, superblock.mirror_units);
+    let mut index_units = superblock.index_units;
+    let mut mirror_units = superblock.mirror_units;
     let (mut space, refs, walked_shared) = match space {
         Some(space) => (space, Refs::stored(), None),
         None => {

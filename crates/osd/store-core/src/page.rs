@@ -87,7 +87,8 @@ impl Encode for PageRef {
 impl Decode for PageRef {
     const MIN_SIZE: usize = 18;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (crc, n) = (d.u32()?, d.u16()?);
+        let crc = d.u32()?;
+        let n = d.u16()?;
         let mut page = PageRef { crc, runs: Vec::with_capacity(2), first_runs: n & !MIRRORED };
         decode_runs(d, page.first_runs, &mut page.runs)?;
         if n & MIRRORED != 0 {
@@ -176,7 +177,9 @@ impl Page {
         if magic != MAGIC {
             return Err(bad("page magic", magic.into()));
         }
-        let (version, level, _) = (d.u8()?, d.u8()?, d.u16()?);
+        let version = d.u8()?;
+        let level = d.u8()?;
+        d.u16()?;
         if version != 1 {
             return Err(bad("page version", version.into()));
         }
@@ -190,7 +193,8 @@ impl Page {
             let n = d.count("leaf entries", 8)?;
             let mut entries = Vec::with_capacity(n);
             for _ in 0..n {
-                let (k, v) = (d.blob()?, d.blob()?);
+                let k = d.blob()?;
+                let v = d.blob()?;
                 check(&entries, &k)?;
                 entries.push((k, v));
             }
@@ -202,7 +206,8 @@ impl Page {
             }
             let mut entries = Vec::with_capacity(n);
             for _ in 0..n {
-                let (k, child) = (d.blob()?, d.get()?);
+                let k = d.blob()?;
+                let child = d.get()?;
                 check(&entries, &k)?;
                 entries.push((k, child));
             }

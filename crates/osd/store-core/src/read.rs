@@ -255,7 +255,8 @@ impl State {
             let Some(chunk) = &slot.chunk else { continue };
             for i in (0..CHUNK_UNITS).filter(|i| chunk.is_allocated(*i)) {
                 let start = (u64::from(*idx) * CHUNK_UNITS as u64 + i as u64) * UNIT_BYTES;
-                let (a, b) = (start.max(off), (start + UNIT_BYTES).min(end));
+                let a = start.max(off);
+                let b = (start + UNIT_BYTES).min(end);
                 match out.last_mut() {
                     _ if a >= b => {}
                     Some(last) if last.0 + last.1 == a => last.1 += b - a,

@@ -152,7 +152,8 @@ impl Reader {
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(usize, &[u8]) -> bool,
     ) -> Result<bool, ReadError> {
-        let ((dev, off), len) = (resolve(run.0 * UNIT_BYTES), run.1 as usize * UNIT_BYTES as usize);
+        let (dev, off) = resolve(run.0 * UNIT_BYTES);
+        let len = run.1 as usize * UNIT_BYTES as usize;
         if let Some(buffer) = self.find(run, source) {
             match buffer.result.get() {
                 Some(Ok(bytes)) => {
@@ -322,7 +323,8 @@ impl Reader {
                 IoStep::Discard { off, len } => (*off, *len),
                 IoStep::Write { .. } | IoStep::Sync { .. } => continue,
             };
-            let (first, behind) = (off / UNIT_BYTES, (off + len) / UNIT_BYTES);
+            let first = off / UNIT_BYTES;
+            let behind = (off + len) / UNIT_BYTES;
             let near = (first.saturating_sub(READ_UNITS_MAX.into()), 0)..(behind, 0);
             let outdated = self.buffers.range(near).filter(|((start, _), (n, _))| end((*start, *n)) > first);
             for key in outdated.map(|(key, _)| *key).collect::<Vec<_>>() {

@@ -112,7 +112,9 @@ mod tests {
 
     #[test]
     fn extents_agree_with_a_count_for_each_unit_and_stay_joined() {
-        let (mut rng, mut extents, mut model) = (rng::Rng::new(2), Extents::default(), [0; 512]);
+        let mut rng = rng::Rng::new(2);
+        let mut extents = Extents::default();
+        let mut model = [0; 512];
         for _ in 0..3000 {
             let unit = (500 + rng.below(24)) % 512;
             model[unit as usize] = rng.below(3) as u32;

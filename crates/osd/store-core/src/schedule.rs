@@ -81,7 +81,8 @@ mod tests {
     fn a_steady_load_gets_even_slices_that_end_before_the_next_checkpoint() {
         let mut schedule = Schedule::new(17_000, 400_000);
         for turn in 1..=340 {
-            let (work, urgency) = (schedule.next_slice(turn * 1000, false), schedule.urgency(turn * 1000));
+            let work = schedule.next_slice(turn * 1000, false);
+            let urgency = schedule.urgency(turn * 1000);
             assert_eq!((work, urgency), (50, Urgency::Due), "at turn {turn}");
             schedule.advance(work);
             assert_eq!(schedule.urgency(turn * 1000), Urgency::Ahead);

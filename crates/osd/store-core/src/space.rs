@@ -268,7 +268,8 @@ impl Space {
             let g = self.map.emptiest_unloaded(1).pop()?;
             self.load_now(io, g);
         }
-        let (mut runs, mut left) = (Vec::with_capacity(1), want);
+        let mut runs = Vec::with_capacity(1);
+        let mut left = want;
         while left > 0 {
             let run = self.find(left, purpose);
             self.map.fill(run, true);
@@ -279,7 +280,8 @@ impl Space {
         Some(runs)
     }
     fn find(&mut self, want: u32, purpose: Purpose) -> Run {
-        let (mut run, units) = (self.next_fit(want, purpose), self.units());
+        let mut run = self.next_fit(want, purpose);
+        let units = self.units();
         // Pages come with data, so their cursor overtakes the mirrors'. The two would then take turns: one
         // bad spot could have both copies, and no two pages could be written together.
         for ahead in [units / 2, 4 * MIRROR_DISTANCE] {

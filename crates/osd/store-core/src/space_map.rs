@@ -59,7 +59,8 @@ pub fn encode_directory(entries: &[Entry]) -> Vec<u8> {
 pub fn decode_directory(bytes: &[u8], units: u64) -> Option<Vec<Entry>> {
     let all = bytes.as_chunks::<ENTRY_BYTES>().0.get(..usize::try_from(units.div_ceil(GROUP_UNITS)).ok()?)?;
     let entries = all.iter().zip(0..).map(|(&[a, b, c, d, lo, hi, flags, _], g)| {
-        let (crc, used) = (u32::from_le_bytes([a, b, c, d]), u16::from_le_bytes([lo, hi]));
+        let crc = u32::from_le_bytes([a, b, c, d]);
+        let used = u16::from_le_bytes([lo, hi]);
         let fits = u64::from(used) <= GROUP_UNITS.min(units - g * GROUP_UNITS);
         fits.then_some(Entry { crc, used, side: flags & 1 != 0, untrimmed: flags & 2 != 0 })
     });

@@ -346,7 +346,8 @@ impl State {
         if first == last {
             return self.load_slot(object_id, first);
         }
-        let (from, end) = (keys::chunk(object_id, first), keys::behind(&keys::chunk(object_id, last)));
+        let from = keys::chunk(object_id, first);
+        let end = keys::behind(&keys::chunk(object_id, last));
         for (key, value) in self.index_scan(&from, &end, usize::MAX)? {
             let idx = keys::parse_object_id(keys::CHUNK, &key).and_then(|(_, rest)| rest.try_into().ok());
             let Some(idx) = idx.map(u32::from_be_bytes) else {
@@ -407,7 +408,8 @@ impl State {
         mem: Option<Bytes>,
     ) -> Result<(), StoreError> {
         let (idx, i) = split_unit(unit);
-        let (now, new_mem) = (mem.is_some() || location != UnitLocation::Hole, mem.is_some());
+        let now = mem.is_some() || location != UnitLocation::Hole;
+        let new_mem = mem.is_some();
         let chunk = self.chunk_mut(object_id, idx)?;
         let old_mem = chunk.set_mem(i, mem).is_some();
         let old = chunk.location(i);

@@ -17,7 +17,8 @@ pub fn add_scattered(
 ) -> Result<(), StoreError> {
     let s = store.state.get_mut();
     let crc = crc32c::crc32c(&[0; UNIT_BYTES as usize]);
-    let (object_id, cur) = (s.lookup_or_create(coll, oid)?, s.cur);
+    let object_id = s.lookup_or_create(coll, oid)?;
+    let cur = s.cur;
     for i in 0..units {
         let unit = first + 2 * i;
         if !s.space.claim(&mut s.io, (unit, 1)) {

@@ -59,7 +59,8 @@ impl State {
                 self.want_checkpoint = tidy.has_moved && tidy.is_idle();
                 return;
             };
-            let ((coll, oid), calm_seconds) = (note.clone(), tidy.calm_seconds);
+            let (coll, oid) = note.clone();
+            let calm_seconds = tidy.calm_seconds;
             tidy.at = key;
             if !self.can_afford_to_move(STRETCH_UNITS) {
                 return;
@@ -88,7 +89,8 @@ impl State {
         self.load_chunks(object_id, *chunks.start(), *chunks.end())?;
         let slots = self.nodes[object_id].chunks.range(chunks);
         let chunks: Vec<_> = slots.filter_map(|(idx, slot)| Some((*idx, slot.chunk.clone()?))).collect();
-        let (mut own, mut has_homeless) = (Vec::new(), false);
+        let mut own = Vec::new();
+        let mut has_homeless = false;
         for (idx, chunk) in chunks {
             for i in 0..CHUNK_UNITS {
                 match chunk.location(i).unit() {
@@ -102,7 +104,8 @@ impl State {
         if detour(homes) + JUMP_UNITS * u64::from(has_homeless) <= JUMP_UNITS {
             return Ok(false);
         }
-        let (start, mut bytes) = (u64::from(stretch) * STRETCH_BYTES, Vec::new());
+        let start = u64::from(stretch) * STRETCH_BYTES;
+        let mut bytes = Vec::new();
         self.read_into(object_id, start, STRETCH_BYTES, &mut bytes, 0)?;
         bytes.resize(bytes.len().next_multiple_of(UNIT_BYTES as usize), 0);
         for (idx, i, _) in own {

@@ -191,7 +191,9 @@ pub fn get(
     key: &[u8],
 ) -> Result<Option<Bytes>, TreeError> {
     let Some(root) = root else { return Ok(None) };
-    let (mut page, mut id, mut above) = (load(io, cache, root)?, root.id(), MAX_LEVEL);
+    let mut page = load(io, cache, root)?;
+    let mut id = root.id();
+    let mut above = MAX_LEVEL;
     loop {
         match &*page {
             Page::Leaf(entries) => {
@@ -259,7 +261,8 @@ impl Scan<'_> {
         root.map_or(Ok(()), |root| self.page(root, MAX_LEVEL))
     }
     fn page(&mut self, at: &PageRef, mut above: u8) -> Result<(), TreeError> {
-        let (from, end) = (self.from, self.end);
+        let from = self.from;
+        let end = self.end;
         match &*load(self.io, self.cache, at)? {
             Page::Leaf(entries) => {
                 let Some(out) = &mut self.out else { return Ok(()) };

@@ -119,7 +119,8 @@ impl TreeWriter {
     /// Brings the path to a key into memory, so that [`TreeWriter::put`] reads nothing.
     pub fn reach(&mut self, cx: &mut Ctx<'_>, key: &[u8]) -> Result<(), TreeError> {
         let Some(mut root) = self.root.take() else { return Ok(()) };
-        let (mut at, mut above) = (&mut root, MAX_LEVEL);
+        let mut at = &mut root;
+        let mut above = MAX_LEVEL;
         let done = loop {
             match self.open(cx, at) {
                 Ok(Work::Inner(level, children)) => {
@@ -460,7 +461,9 @@ fn join(left: &mut Work, right: Work) {
 fn split<T>(entries: Vec<T>, len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let total: usize = entries.iter().map(&len).sum();
     let target = total.div_ceil(total.div_ceil(PAGE_CAPACITY).max(1));
-    let (mut parts, mut part, mut size) = (Vec::new(), Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut part = Vec::new();
+    let mut size = 0;
     for e in entries {
         let n = len(&e);
         if !part.is_empty() && (size + n > PAGE_CAPACITY || size + n / 2 > target) {

@@ -47,7 +47,8 @@ impl Walk {
         scope: Scope,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Walk, OpenError> {
-        let (used, refs) = (Bitmap::new(superblock.data_units), Refs::default());
+        let used = Bitmap::new(superblock.data_units);
+        let refs = Refs::default();
         let db_used = db::empty_map(superblock.db.map_or(0, |db| db.units));
         let mut walk = Walk {
             used,

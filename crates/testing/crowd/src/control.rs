@@ -131,7 +131,8 @@ impl Crowd {
                 tokio::time::sleep(every).await;
             }
         });
-        let (osds, at) = (self.osds.clone(), world.clone());
+        let osds = self.osds.clone();
+        let at = world.clone();
         tokio::task::spawn_local(async move {
             loop {
                 tokio::select! {

@@ -170,7 +170,8 @@ impl World {
     /// An OSD went from one epoch to another.
     pub fn advanced(&self, from: u32, to: u32) {
         let now = Instant::now();
-        let (mut have, mut reached) = (self.have.borrow_mut(), self.reached.borrow_mut());
+        let mut have = self.have.borrow_mut();
+        let mut reached = self.reached.borrow_mut();
         for e in from + 1..=to {
             let n = have.entry(e).or_default();
             *n += 1;
@@ -239,7 +240,8 @@ impl World {
         let up_thru = map.info(osd).map_or(Epoch(0), |i| i.up_thru);
         let shares = self.shares.borrow();
         let mut pgs = self.pgs.borrow_mut();
-        let (mut wanted, mut news) = (None, Vec::new());
+        let mut wanted = None;
+        let mut news = Vec::new();
         for id in shares.get(osd.0 as usize).into_iter().flat_map(|s| &s.leads) {
             let Some(pg) = pgs.get_mut(id).filter(|p| p.created.is_some() && !p.active) else { continue };
             if up_thru < pg.since {

@@ -93,7 +93,8 @@ impl World {
 
     /// Reads the tree with its snapshots. The oracle checks each value, and settles changes in doubt.
     pub fn audit(&mut self, auditor: Process) -> Result<Tree, String> {
-        let (mut tree, mut queue) = (Tree::new(), vec![ROOT_HANDLE]);
+        let mut tree = Tree::new();
+        let mut queue = vec![ROOT_HANDLE];
         while let Some(handle) = queue.pop() {
             tree.extend(self.read(auditor, Call::Stat(handle, Caps::ANY_SHARED))?);
             if !is_dir(handle.node) {

@@ -22,7 +22,8 @@ const TICK: u64 = 500 * MS;
 /// Most limits are so small that a few dozen files reach them.
 pub fn draw_options(rng: &mut Rng) -> Options {
     let mut options = Options::default();
-    let (rank, store) = (&mut options.rank, Options::default().rank.store);
+    let rank = &mut options.rank;
+    let store = Options::default().rank.store;
     rank.reconnect_timeout = Duration::from_secs(10);
     rank.min_caps_per_client = *rng.pick(&[2, 8, 100]);
     rank.store.cache_bytes = *rng.pick(&[1, 8 << 10, 24 << 10, store.cache_bytes]);
@@ -107,7 +108,8 @@ impl World {
 
     pub fn tell_daemon(&mut self, gid: Process, event: Event) {
         let Some(process) = self.daemons.get_mut(&gid) else { return };
-        let (is_tick, is_flush) = (matches!(event, Event::Tick), matches!(event, Event::Flush));
+        let is_tick = matches!(event, Event::Tick);
+        let is_flush = matches!(event, Event::Flush);
         let was_flush_due = std::mem::replace(&mut process.is_flush_due, !is_flush);
         let mut effects = Vec::new();
         process.core.handle(clock::utime(self.now), event, &mut effects);

@@ -50,7 +50,8 @@ impl World {
     }
 
     fn kill(&mut self, daemon: Process) {
-        let (is_power_cut, restart_after) = (self.rng.one_in(4), self.rng.below(3 * SEC));
+        let is_power_cut = self.rng.one_in(4);
+        let restart_after = self.rng.below(3 * SEC);
         self.end_daemon(daemon, is_power_cut, restart_after);
     }
 
@@ -66,14 +67,16 @@ impl World {
 
     /// The old daemon may not hear of it for a while, and goes on serving.
     fn fail_rank_holder(&mut self) -> Option<()> {
-        let (daemon, until) = (self.rank_holder()?, self.now + self.rng.below(5 * SEC));
+        let daemon = self.rank_holder()?;
+        let until = self.now + self.rng.below(5 * SEC);
         self.net.partitions.push(Partition { process: daemon, from: Some(MONITOR), until });
         self.fail_daemon(daemon);
         Some(())
     }
 
     fn cut_off_daemon(&mut self) -> Option<()> {
-        let (daemon, duration) = (self.rank_holder()?, self.duration());
+        let daemon = self.rank_holder()?;
+        let duration = self.duration();
         let from = *self.rng.pick(&[None, Some(MONITOR), Some(OSD)]);
         self.net.partitions.push(Partition { process: daemon, from, until: self.now + duration });
         // It cannot tell whether it is its clients that are silent.
@@ -106,7 +109,8 @@ impl World {
     }
 
     fn cut_off_client(&mut self) -> Option<()> {
-        let (client, until) = (self.victim()?, self.now + self.duration());
+        let client = self.victim()?;
+        let until = self.now + self.duration();
         self.net.partitions.push(Partition { process: client, from: None, until });
         Some(())
     }

@@ -23,7 +23,10 @@ struct Args {
 }
 
 fn parse() -> Result<Args, String> {
-    let (mut start, mut count, mut keep_going, mut options) = (1, 1000, false, Options::default());
+    let mut start = 1;
+    let mut count = 1000;
+    let mut keep_going = false;
+    let mut options = Options::default();
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
         let mut number =
@@ -49,8 +52,11 @@ fn parse() -> Result<Args, String> {
 
 fn main() -> ExitCode {
     let Ok(args) = parse().inspect_err(|why| eprintln!("{why}\n{USAGE}")) else { return ExitCode::from(2) };
-    let (began, mut runs, mut seconds) = (Instant::now(), 0, 0);
-    let (mut counts, mut failed) = (BTreeMap::<&str, u64>::new(), Vec::new());
+    let began = Instant::now();
+    let mut runs = 0;
+    let mut seconds = 0;
+    let mut counts = BTreeMap::<&str, u64>::new();
+    let mut failed = Vec::new();
     for seed in args.seeds.clone() {
         let report = fs_sim::run(seed, &args.options);
         (runs, seconds) = (runs + 1, seconds + report.seconds);

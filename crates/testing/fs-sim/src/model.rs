@@ -142,7 +142,8 @@ impl Model {
             self.histories.entry(*key).or_default().push((id, *value));
         }
         self.now += 1;
-        let (began, fate) = (self.now, Fate::Unsafe);
+        let began = self.now;
+        let fate = Fate::Unsafe;
         let change = Change {
             author,
             writes,
@@ -325,7 +326,8 @@ mod tests {
 
     #[test]
     fn a_rename_in_doubt_happens_wholly_or_not_at_all() {
-        let (old, new) = (Key::Name(ROOT, 0), Key::Name(ROOT, 1));
+        let old = Key::Name(ROOT, 0);
+        let new = Key::Name(ROOT, 1);
         for (tree, is_valid) in [([3, 0], true), ([0, 3], true), ([3, 3], false), ([0, 0], false)] {
             let mut model = Model::default();
             model.set(vec![(old, 3)]);

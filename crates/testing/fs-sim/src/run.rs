@@ -96,7 +96,8 @@ impl World {
         for name in &monitor::DAEMONS[..self.rng.range(1, 4) as usize] {
             self.start_daemon(name);
         }
-        let (stripe_unit, stripe_count) = (Layout::MIN_STRIPE_UNIT, *self.rng.pick(&[1, 1, 2]));
+        let stripe_unit = Layout::MIN_STRIPE_UNIT;
+        let stripe_count = *self.rng.pick(&[1, 1, 2]);
         let object_size = stripe_unit * stripe_count;
         let layout = Layout { stripe_unit, stripe_count, object_size, ..Layout::in_pool(DATA_POOL) };
         let operator = self.mount_for_audit()?;

@@ -47,7 +47,8 @@ fn plan(model: &Model, call: Call, mut writes: Values, error: Option<Errno>) -> 
 }
 
 pub fn removal(model: &Model, entry: DirEntry) -> Plan {
-    let (node, mut writes) = (model.value(entry.key()) as Node, vec![(entry.key(), 0)]);
+    let node = model.value(entry.key()) as Node;
+    let mut writes = vec![(entry.key(), 0)];
     let error = if node == 0 { Some(Errno::ENOENT) } else { drop_link(model, node, &mut writes) };
     plan(
         model,
@@ -63,7 +64,8 @@ pub fn snapshot_removal(dir: Handle, serial: u64) -> Plan {
 
 /// None for those that a kernel refuses by itself.
 fn rename(model: &Model, from: DirEntry, to: DirEntry) -> Option<Plan> {
-    let (node, victim) = (model.value(from.key()) as Node, model.value(to.key()) as Node);
+    let node = model.value(from.key()) as Node;
+    let victim = model.value(to.key()) as Node;
     let is_loop = node != 0 && is_dir(node) && directories(model, node).contains(&to.dir.node);
     if node == 0 || node == victim || (victim != 0 && (is_dir(victim) != is_dir(node) || is_loop)) {
         return None;
@@ -145,7 +147,8 @@ impl World {
             38..66 => self.draw_change_of_names(id),
             66..90 => self.draw_change_of_attributes(id),
             _ => {
-                let (ino, choice) = (self.pick(id, |_, _, _| true)?.ino, self.rng.below(5));
+                let ino = self.pick(id, |_, _, _| true)?.ino;
+                let choice = self.rng.below(5);
                 self.with_client(id, |client| match choice {
                     0 => client.sync(),
                     1 => client.forget(ino),
@@ -237,11 +240,13 @@ impl World {
     fn draw_change_of_attributes(&mut self, id: Process) -> Option<Plan> {
         let (call, key, value) = match self.rng.below(10) {
             0..2 => {
-                let (inode, mode) = (self.pick(id, |_, _, _| true)?, self.rng.range(1, 0o1000));
+                let inode = self.pick(id, |_, _, _| true)?;
+                let mode = self.rng.range(1, 0o1000);
                 (Call::Chmod(inode, mode), Key::Mode(inode.node), mode)
             }
             2..4 => {
-                let (inode, value) = (self.pick(id, |_, _, _| true)?, self.number());
+                let inode = self.pick(id, |_, _, _| true)?;
+                let value = self.number();
                 (Call::SetXattr(inode, value), Key::Xattr(inode.node), value)
             }
             4..6 => {

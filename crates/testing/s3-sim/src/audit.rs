@@ -12,8 +12,10 @@ async fn versions(client: &Client, bucket: &Bucket) -> Result<Vec<(String, Versi
 }
 
 async fn compare(client: &Client, of: &'static str) -> Result<(), Error> {
-    let (began, bucket) = (client.world.tick(), client.bucket(of).await?);
-    let (all, usage) = (versions(client, &bucket).await?, client.store.usage(&bucket).await?);
+    let began = client.world.tick();
+    let bucket = client.bucket(of).await?;
+    let all = versions(client, &bucket).await?;
+    let usage = client.store.usage(&bucket).await?;
     assert_eq!(usage.objects, all.len() as u64, "the shards count other objects");
     *client.records.counts.borrow_mut().entry("splits").or_default() += usage.shards - 1;
     for (name, version) in all.iter().filter(|(_, version)| !version.is_marker) {

@@ -80,7 +80,8 @@ pub fn is_linearizable(events: &[Event]) -> bool {
         };
         let mut steps = Vec::new();
         for (at, event) in open().filter(|(_, event)| event.began < first_end) {
-            let (mut done, mut next) = (done.clone(), versions.clone());
+            let mut done = done.clone();
+            let mut next = versions.clone();
             let outcome = apply(&mut next, &event.operation);
             if event.end.as_ref().is_some_and(|(_, answered)| *answered != outcome) {
                 continue;

@@ -11,7 +11,9 @@ Runs N seeds (1000), from seed S (1) on. Each is three gateways with their clien
 --inject   puts a bug in on purpose, or each in turn: exits 0 when it is found, 1 when it is not";
 
 fn main() -> ExitCode {
-    let (mut start, mut count, mut bugs) = (1, 1000, Vec::new());
+    let mut start = 1;
+    let mut count = 1000;
+    let mut bugs = Vec::new();
     for pair in Vec::from_iter(std::env::args().skip(1)).chunks(2) {
         let value = pair.get(1).map_or("", String::as_str);
         let named: Vec<_> =
@@ -27,7 +29,8 @@ fn main() -> ExitCode {
             }
         }
     }
-    let (seeds, mut counts) = (start..start.saturating_add(count), BTreeMap::<&str, u64>::new());
+    let seeds = start..start.saturating_add(count);
+    let mut counts = BTreeMap::<&str, u64>::new();
     if !bugs.is_empty() {
         std::panic::set_hook(Box::new(|_| {}));
     }

@@ -36,12 +36,13 @@ pub struct Report {
 
 /// A gateway's process, and the number of its clients at work.
 fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
-    let (process, working) =
-        (auditor.world.process(auditor.world.below(3 * SECOND)), Rc::new(Cell::new(CLIENTS_EACH)));
+    let process = auditor.world.process(auditor.world.below(3 * SECOND));
+    let working = Rc::new(Cell::new(CLIENTS_EACH));
     let store = Store::new(Rc::new(Handle(process.clone())), INDEX_POOL, auditor.store.tuning.clone());
     store.start_background();
     for _ in 0..CLIENTS_EACH {
-        let (client, working) = (Client { store: store.clone(), ..auditor.clone() }, working.clone());
+        let client = Client { store: store.clone(), ..auditor.clone() };
+        let working = working.clone();
         store.io.start(Box::pin(async move {
             client.run().await;
             working.set(working.get() - 1);
@@ -89,10 +90,12 @@ async fn scenario(auditor: Client) -> Result<(), Error> {
 
 /// Runs a seed.
 pub fn run(seed: u64, bug: Option<Bug>) -> Report {
-    let (world, records) = (World::new(seed), Rc::new(Records::default()));
+    let world = World::new(seed);
+    let records = Rc::new(Records::default());
     // Large enough for payloads in a shard's data, or small enough for leases that must grow.
     let (inline_bytes, chunk_bytes) = if world.below(2) == 0 { (9000, 9001) } else { (16, 32) };
-    let (shard_rows, page_rows) = (4 + world.below(12), 2 + world.below(8) as u32);
+    let shard_rows = 4 + world.below(12);
+    let page_rows = 2 + world.below(8) as u32;
     let tuning = Tuning {
         inline_bytes,
         chunk_bytes,

@@ -167,7 +167,8 @@ impl Client {
 
     /// Writes a name by one PUT, in parts, or as a copy.
     async fn put(&self, key: ObjectKey, bucket: &Rc<Bucket>) -> Result<(), Error> {
-        let (own, name) = (self.world.tick(), key.1);
+        let own = self.world.tick();
+        let name = key.1;
         let is_locked = bucket.versioning.is_some() && self.world.below(5) == 0;
         let retention = is_locked
             .then(|| Retention { is_compliance: true, until: self.store.now() + LOCK_DAYS * DAY_MS });
@@ -178,14 +179,17 @@ impl Client {
         };
         let mut new_version =
             Version { size: self.size(), etag: format!("{own}-{own}"), attributes, ..Version::default() };
-        let (mut condition, mut expected) = (Condition::default(), None);
+        let mut condition = Condition::default();
+        let mut expected = None;
         if self.world.below(4) == 0 {
             let current = self.get(key, bucket).await?.map(|object| object.version);
             expected = Some(current.as_ref().map(token));
             (condition.differs, condition.matches) =
                 (current.is_none().then(|| vec!["*".into()]), current.map(|current| vec![current.etag]));
         }
-        let (data, mut upload, mut pending) = (bytes(own, new_version.size), None, None);
+        let data = bytes(own, new_version.size);
+        let mut upload = None;
+        let mut pending = None;
         match self.world.below(5) {
             0 => {
                 let id = self
@@ -313,10 +317,13 @@ impl Client {
 
     /// A listing in small pages. For each name that it covers, it counts as a read.
     async fn list(&self, of: &'static str, bucket: &Bucket) -> Result<(), Error> {
-        let (prefix, delimiter, has_versions) =
-            (self.pick(&["", "", "a", "c/"]), self.pick(&["", "", "/"]), self.world.below(2) == 0);
-        let (began, before) = (self.world.tick(), self.records.versions.borrow().clone());
-        let (mut marker, mut all) = ((String::new(), None), Vec::new());
+        let prefix = self.pick(&["", "", "a", "c/"]);
+        let delimiter = self.pick(&["", "", "/"]);
+        let has_versions = self.world.below(2) == 0;
+        let began = self.world.tick();
+        let before = self.records.versions.borrow().clone();
+        let mut marker = (String::new(), None);
+        let mut all = Vec::new();
         loop {
             let query = Query {
                 prefix,
@@ -383,11 +390,10 @@ impl Client {
                 .await
                 .inspect(|()| self.records.count("deleted buckets"));
         }
-        let (name, data) = (self.world.tick().to_string(), bytes(0, self.size()));
-        let (version, pending) = (
-            Version { size: data.len() as u64, ..Version::default() },
-            self.stage(&bucket, &name, &data, None).await?,
-        );
+        let name = self.world.tick().to_string();
+        let data = bytes(0, self.size());
+        let version = Version { size: data.len() as u64, ..Version::default() };
+        let pending = self.stage(&bucket, &name, &data, None).await?;
         self.store.put(&bucket, &name, version, pending, &Condition::default()).await?;
         self.store.io.pause(Duration::from_millis(self.world.below(30))).await;
         assert!(self.store.reload(&bucket).await.is_ok(), "a bucket was deleted with its object {name}");

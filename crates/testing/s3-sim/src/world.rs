@@ -207,7 +207,8 @@ impl World {
 
     /// Runs until a task has ended. It panics if that takes a simulated hour.
     pub fn block_on<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> T {
-        let (result, end) = (Rc::new(Cell::new(None)), self.now.get() + 3600 * SECOND);
+        let result = Rc::new(Cell::new(None));
+        let end = self.now.get() + 3600 * SECOND;
         let slot = result.clone();
         self.spawn(u64::MAX, Box::pin(async move { slot.set(Some(task.await)) }));
         loop {
@@ -241,7 +242,8 @@ impl Io for Handle {
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>) {
         let process = Handle(self.0.clone());
         self.world().after(self.world().delay(), None, move || {
-            let (world, answer) = (process.world(), process.world().serve(&request));
+            let world = process.world();
+            let answer = process.world().serve(&request);
             world.after(world.delay(), Some(process.0), move || then(answer));
         });
     }
@@ -259,10 +261,12 @@ impl Io for Handle {
     }
 
     fn pause(&self, time: Duration) -> LocalFuture<'_, ()> {
-        let (is_over, mut is_set) = (Rc::new(Cell::new(false)), false);
+        let is_over = Rc::new(Cell::new(false));
+        let mut is_set = false;
         Box::pin(std::future::poll_fn(move |cx| {
             if !std::mem::replace(&mut is_set, true) {
-                let (is_over, waker) = (is_over.clone(), cx.waker().clone());
+                let is_over = is_over.clone();
+                let waker = cx.waker().clone();
                 self.world().after(time.as_nanos() as u64, Some(self.0.clone()), move || {
                     is_over.set(true);
                     waker.wake();

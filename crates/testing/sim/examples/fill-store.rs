@@ -62,7 +62,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             "usage: fill-store OSD_FOLDER POOL_ID PG_NUM OBJECT_PREFIX FIRST_OBJECT END_OBJECT".into()
         );
     };
-    let (pool, pg_num): (i64, u32) = (pool.parse()?, pg_num.parse()?);
+    let pool: i64 = pool.parse()?;
+    let pg_num: u32 = pg_num.parse()?;
     let open = |name| File::options().read(true).write(true).open(format!("{dir}/{name}"));
     let files = Files { files: Rc::new([open("block")?, open("journal")?]), reads: Rc::default() };
     let mut store = Store::open(Box::new(files.clone()), StoreConfig::default())?;

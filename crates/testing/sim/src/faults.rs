@@ -182,7 +182,8 @@ impl World {
             .sessions
             .iter()
             .filter(|(_, s)| {
-                let (a, b) = (s.ends[0].node, s.ends[1].node);
+                let a = s.ends[0].node;
+                let b = s.ends[1].node;
                 s.chan.is_lossy() && (block.contains(&(a, b)) || block.contains(&(b, a)))
             })
             .map(|(id, _)| *id)

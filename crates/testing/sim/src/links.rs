@@ -33,7 +33,8 @@ impl World {
     pub(crate) fn on_handshake(&mut self, sid: Sid) {
         let Some(s) = self.net.sessions.get(&sid) else { return };
         let [a, b] = s.ends;
-        let (chan, target) = (s.chan, s.target);
+        let chan = s.chan;
+        let target = s.target;
         if s.ended[0] || !self.alive(a.node, a.inc) {
             self.net.sessions.remove(&sid);
             return;
@@ -118,8 +119,10 @@ impl World {
     pub(crate) fn on_arrive(&mut self, sid: Sid, dir: usize) {
         let Some(s) = self.net.sessions.get_mut(&sid) else { return };
         s.dirs[dir].scheduled = false;
-        let (from, to) = (s.ends[dir], s.ends[1 - dir]);
-        let (chan, ended) = (s.chan, s.ended[1 - dir]);
+        let from = s.ends[dir];
+        let to = s.ends[1 - dir];
+        let chan = s.chan;
+        let ended = s.ended[1 - dir];
         if !self.net.passes(from.node, to.node) {
             // Held until the partition heals.
             return;
@@ -211,7 +214,8 @@ impl World {
             return;
         }
         s.ended[end] = true;
-        let (me, chan) = (s.ends[end], s.chan);
+        let me = s.ends[end];
+        let chan = s.chan;
         self.trace.mix(self.now, 5, sid, end as u64);
         self.net.reap(sid);
         if !self.alive(me.node, me.inc) {
@@ -255,7 +259,8 @@ impl World {
             let Some(end) = s.ends.iter().position(|e| *e == (End { node, inc })) else { continue };
             s.ended[end] = true;
             s.dirs[1 - end].queue.clear();
-            let (other, lossy) = (s.ends[1 - end].node, s.chan.is_lossy());
+            let other = s.ends[1 - end].node;
+            let lossy = s.chan.is_lossy();
             self.cut(sid, end);
             if !lossy {
                 // The peer keeps trying until its map says that we are down.

@@ -121,14 +121,23 @@ fn main() -> ExitCode {
     let terminal = std::io::stderr().is_terminal();
     let (tx, rx) = mpsc::channel::<Outcome>();
     let mut failed: Vec<Outcome> = Vec::new();
-    let (mut runs, mut secs, mut ops, mut reads, mut replicas, mut resends) = (0u64, 0.0, 0, 0, 0, 0);
-    let (mut messages, mut compared) = (0, 0);
-    let (mut scrubs, mut repairs) = (0, 0);
+    let mut runs = 0u64;
+    let mut secs = 0.0;
+    let mut ops = 0;
+    let mut reads = 0;
+    let mut replicas = 0;
+    let mut resends = 0;
+    let mut messages = 0;
+    let mut compared = 0;
+    let mut scrubs = 0;
+    let mut repairs = 0;
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
     let mut blocking: BTreeMap<&str, u64> = BTreeMap::new();
     std::thread::scope(|scope| {
         for _ in 0..args.threads {
-            let (tx, next, args) = (tx.clone(), &next, &args);
+            let tx = tx.clone();
+            let next = &next;
+            let args = &args;
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);

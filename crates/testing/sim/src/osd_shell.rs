@@ -79,7 +79,8 @@ impl World {
         if self.osds[i].run.is_some() {
             return;
         }
-        let (now, mono) = (self.utime(), self.mono(i));
+        let now = self.utime();
+        let mono = self.mono(i);
         let node = &mut self.osds[i];
         node.power_off = false;
         node.inc += 1;
@@ -203,7 +204,8 @@ impl World {
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let mut effects = Vec::new();
         let level = run.store.level();
-        let (kind, before) = (event_kind(&event), run.store.store.counters().blocking_reads);
+        let kind = event_kind(&event);
+        let before = run.store.store.counters().blocking_reads;
         run.core.handle(now, event, &mut run.store, &mut effects);
         let blocked = run.store.store.counters().blocking_reads - before;
         if run.store.level() != level {
@@ -514,7 +516,8 @@ impl World {
 
     fn start_step(&mut self, i: usize, lane: usize) {
         let node = &mut self.osds[i];
-        let (inc, slow) = (node.inc, node.slow);
+        let inc = node.inc;
+        let slow = node.slow;
         let Some(run) = node.run.as_mut() else { return };
         let work = &mut run.lanes[lane];
         let Some(batch) = work.queue.front().filter(|_| !work.busy) else { return };

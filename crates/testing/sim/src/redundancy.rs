@@ -28,7 +28,8 @@ impl Redundancy {
             return Redundancy { profile: None, size: 3, min_size: 2 };
         }
         let mut rng = Rng::stream(seed, 60);
-        let (&(k, m), &(matrix, _)) = (rng.pick(&PROFILES), rng.pick(&MATRICES));
+        let &(k, m) = rng.pick(&PROFILES);
+        let &(matrix, _) = rng.pick(&MATRICES);
         let min_size = k + usize::from(m > 1 && rng.chance(800));
         Redundancy { profile: Some(Profile { k, m, matrix }), size: k + m, min_size }
     }
@@ -39,7 +40,8 @@ impl Redundancy {
     /// True when the parity among an object's shards fits their data.
     pub fn has_right_parity(&self, shards: &[&[u8]]) -> bool {
         let Some(profile) = self.profile else { return true };
-        let (code, (data, parity)) = (Code::new(profile), shards.split_at(profile.k));
+        let code = Code::new(profile);
+        let (data, parity) = shards.split_at(profile.k);
         let rows: Vec<&[u8]> = (0..profile.m).map(|row| code.parity_row(row)).collect();
         ec::combine(data, &rows, data[0].len()) == parity
     }

@@ -78,7 +78,8 @@ impl World {
         let rng = &mut self.resizer.rng;
         let id = *rng.pick(&self.work.pools);
         let (Some(pool), Some(name)) = (map.pool(id), map.pool_name(id)) else { return };
-        let (now, name) = (u64::from(pool.pg_num), name.to_owned());
+        let now = u64::from(pool.pg_num);
+        let name = name.to_owned();
         let grows = now == 1 || (now < 8 && rng.chance(400));
         let wanted =
             if grows { rng.range(now + 1, now + 6) } else { rng.range(now.saturating_sub(4).max(1), now) };
@@ -200,7 +201,8 @@ fn check_collection(
     map: &OsdMap,
     upgraded: bool,
 ) -> Result<(), String> {
-    let (coll, pool) = (CollId::Pg(pgid), pgid.pg.pool);
+    let coll = CollId::Pg(pgid);
+    let pool = pgid.pg.pool;
     let mut all = store.list(coll, &HObject::MIN, 100_000).map_err(|e| e.to_string())?;
     all.retain(|oid| !upgraded || *oid != SnapMapper::object());
     if let Some(oid) = all.iter().find(|o| map.raw_pg_to_pg(PgId { pool, seed: o.hash }) != Some(pgid.pg)) {

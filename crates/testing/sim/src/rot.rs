@@ -71,7 +71,8 @@ impl World {
 
     pub(crate) fn write_cold_objects(&mut self) {
         for n in (0..COLD_OBJECTS).filter(|_| self.rots()).collect::<Vec<_>>() {
-            let ((pool, name), request_id) = (self.cold_object(n), self.work.next_request_id());
+            let (pool, name) = self.cold_object(n);
+            let request_id = self.work.next_request_id();
             let mut data = vec![0; self.rot.rng.range(5_000, 70_000) as usize];
             self.rot.rng.fill(&mut data);
             let write = WriteReq { acts: vec![Act::WriteFull(data.into())], snap_seq: 0, snaps: Vec::new() };

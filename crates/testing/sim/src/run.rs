@@ -213,7 +213,10 @@ impl World {
             Some(m) => out += &format!("mon: osdmap e{}, {} up\n", m.osdmap().epoch, m.osdmap().num_up()),
         }
         for (id, p) in self.mon.core.iter().flat_map(|m| m.osdmap().pools.iter()) {
-            let (now, pending, placed, target) = (p.pg_num, p.pg_num_pending, p.pgp_num, p.pg_num_target);
+            let now = p.pg_num;
+            let pending = p.pg_num_pending;
+            let placed = p.pgp_num;
+            let target = p.pg_num_target;
             out +=
                 &format!("pool {id}: pg_num {now}, pending {pending}, pgp_num {placed}, target {target}\n");
         }

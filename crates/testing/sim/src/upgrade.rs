@@ -30,7 +30,8 @@ impl World {
 
     /// An OSD has raised its store's level in its last event.
     pub(crate) fn store_raised(&mut self, i: usize) {
-        let (rng, node) = (&mut self.upgrade.rng, &mut self.osds[i]);
+        let rng = &mut self.upgrade.rng;
+        let node = &mut self.osds[i];
         let Some(run) = node.run.as_mut().filter(|_| self.nemesis.running) else { return };
         // The next checkpoint is a part of the conversion.
         if rng.chance(700) {

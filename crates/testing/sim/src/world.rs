@@ -290,7 +290,8 @@ impl World {
     /// The monotonic clock of an OSD's host. Hosts were not started together, and their clocks do not run
     /// alike.
     pub fn mono(&self, osd: usize) -> Duration {
-        let (i, drift) = (osd as u64, self.now / 1000);
+        let i = osd as u64;
+        let drift = self.now / 1000;
         let at = if i % 2 == 0 { self.now + drift } else { self.now - drift };
         Duration::from_nanos(at + (i + 1) * 1000 * SEC)
     }

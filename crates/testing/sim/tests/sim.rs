@@ -7,7 +7,8 @@ use store_core::Planted;
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     for seed in [3, 11] {
-        let (a, b) = (run(seed, Options::default()), run(seed, Options::default()));
+        let a = run(seed, Options::default());
+        let b = run(seed, Options::default());
         assert_eq!((a.trace_hash, a.events), (b.trace_hash, b.events), "seed {seed}");
         assert_eq!(a.stats.ops, b.stats.ops);
         assert!(a.events > 1000 && a.stats.ops > 50, "seed {seed} does something: {a:?}");

@@ -70,10 +70,12 @@ pub fn commands(all: &[Command], words: &str, columns: usize) -> String {
         .collect();
     shown.sort_by(|a, b| a.0.cmp(&b.0));
     let width = columns.saturating_sub(1);
-    let (left, right) = (width / 2, width / 2 + width % 2);
+    let left = width / 2;
+    let right = width / 2 + width % 2;
     let mut out = String::new();
     for (usage, help) in shown {
-        let (usage, help) = (wrap(&usage, left), wrap(help, right));
+        let usage = wrap(&usage, left);
+        let help = wrap(help, right);
         for i in 0..usage.len().max(help.len()) {
             let cell = |lines: &[String]| lines.get(i).cloned().unwrap_or_default();
             out.push_str(&format!("{:left$} {}\n", cell(&usage), cell(&help)));

@@ -32,7 +32,8 @@ pub struct Found {
 /// How many of a signature's required parts the words fill. `partial`: of the last word, its beginning will
 /// do.
 fn count_matches(words: &[String], sig: &[Desc], partial: bool) -> usize {
-    let (mut at, mut count) = (0, 0);
+    let mut at = 0;
+    let mut count = 0;
     for desc in sig {
         let mut matched = 0;
         while desc.times.is_none_or(|n| matched < n) {
@@ -114,7 +115,8 @@ fn check(
     // Options of daemons, in their old form.
     let injects = words.first().is_some_and(|w| w == "injectargs");
     let mut out = Map::new();
-    let (mut count, mut put_back) = (0, None);
+    let mut count = 0;
+    let mut put_back = None;
     for desc in sig {
         let mut matched = 0;
         while desc.times.is_none_or(|n| matched < n) {

@@ -108,8 +108,10 @@ impl Session {
             command.insert("pgid".into(), json!(target.id));
         }
         let text = Value::Object(command).to_string();
-        let (daemons, id) = (&self.daemons, target.id.as_str());
-        let (mon, osd) = (self.mon_timeout, self.osd_timeout);
+        let daemons = &self.daemons;
+        let id = target.id.as_str();
+        let mon = self.mon_timeout;
+        let osd = self.osd_timeout;
         Ok(match target.kind.as_str() {
             _ if to_manager => within(mon, daemons.manager(None, text, input)).await,
             "mon" if id.is_empty() => within(mon, daemons.mon(text, input)).await,

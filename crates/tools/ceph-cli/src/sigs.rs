@@ -356,7 +356,8 @@ fn is_good(class: &str, c: char) -> bool {
         None => (false, inner),
     };
     let chars: Vec<char> = inner.chars().filter(|c| *c != '\\').collect();
-    let (mut i, mut inside) = (0, false);
+    let mut i = 0;
+    let mut inside = false;
     while i < chars.len() {
         if i + 2 < chars.len() && chars[i + 1] == '-' {
             inside |= (chars[i]..=chars[i + 2]).contains(&c);

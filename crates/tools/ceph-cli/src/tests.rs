@@ -38,7 +38,8 @@ fn same(a: &Value, b: &Value) -> bool {
 fn every_line_becomes_what_stock_makes_of_it() {
     let commands = stock();
     let lines: Vec<&str> = include_str!("testdata/matches.txt").lines().collect();
-    let (mut tried, mut wrong) = (0, Vec::new());
+    let mut tried = 0;
+    let mut wrong = Vec::new();
     for case in lines.chunks(3) {
         let words: Vec<String> = serde_json::from_str(case[0]).unwrap();
         let want: Value = serde_json::from_str(case[1]).unwrap();

@@ -56,8 +56,12 @@ impl Conf {
             return;
         }
         let new = format!("{key} = {value}");
-        let (mut kept, mut old_position, mut end) = (Vec::new(), None, None);
-        let (mut is_global, mut is_old, mut goes_on) = (true, false, false);
+        let mut kept = Vec::new();
+        let mut old_position = None;
+        let mut end = None;
+        let mut is_global = true;
+        let mut is_old = false;
+        let mut goes_on = false;
         let text = self.text.replace("\r\n", "\n").replace('\r', "\n");
         for line in text.lines() {
             if !goes_on {
@@ -93,7 +97,8 @@ impl Conf {
 
     /// The options that go (`-`) and come (`+`) if `new` takes this file's place.
     pub fn difference(&self, new: &Conf) -> Vec<String> {
-        let (old, new) = (self.options(), new.options());
+        let old = self.options();
+        let new = new.options();
         let gone = old.difference(&new).map(|o| format!("- {o}"));
         gone.chain(new.difference(&old).map(|o| format!("+ {o}"))).collect()
     }

@@ -42,7 +42,8 @@ pub fn data_pool(pool: &str) -> String {
 
 /// A user's OSD capabilities, with the same rights to the data pool as to `pool`.
 pub fn with_data_pool(caps: &str, pool: &str) -> String {
-    let (own, data) = (format!(" pool={pool}"), format!(" pool={}", data_pool(pool)));
+    let own = format!(" pool={pool}");
+    let data = format!(" pool={}", data_pool(pool));
     let grants: Vec<&str> = caps.split(',').map(str::trim).collect();
     let alike = grants.iter().filter_map(|grant| Some(format!("{}{data}", grant.strip_suffix(&own)?)));
     alike.filter(|new| !grants.contains(&new.as_str())).fold(caps.to_owned(), |all, new| all + ", " + &new)
@@ -68,7 +69,8 @@ impl ErasureCode {
     /// The arguments of the `ceph` commands that make the data pool of `pool`. They may be repeated, and fail
     /// if it has another code.
     pub fn commands(&self, pool: &str, pg_num: u32) -> Vec<Vec<String>> {
-        let (ErasureCode { k, m, .. }, data) = (self, data_pool(pool));
+        let ErasureCode { k, m, .. } = self;
+        let data = data_pool(pool);
         let domain = format!("{:?}", self.failure_domain).to_lowercase();
         let class = self.device_class.as_deref().unwrap_or_default();
         let lines = [

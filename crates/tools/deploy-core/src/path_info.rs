@@ -200,8 +200,8 @@ pub struct OsdPaths {
 impl OsdPaths {
     /// Looks at each path.
     pub fn of(requested: &Disks, inspect: impl Fn(&str) -> PathInfo) -> OsdPaths {
-        let (journal, db) =
-            (requested.journal.as_deref().map(&inspect), requested.db.as_deref().map(&inspect));
+        let journal = requested.journal.as_deref().map(&inspect);
+        let db = requested.db.as_deref().map(&inspect);
         OsdPaths { data: inspect(&requested.data), journal, db }
     }
 

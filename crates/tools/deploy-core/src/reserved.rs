@@ -45,8 +45,10 @@ impl Config<'_> {
         if let Some(mib) = self.file.of_daemon(kind, id, option).and_then(mib) {
             return mib;
         }
-        let (sections, own_mask) = (["global", kind, &format!("{kind}.{id}")], format!("host:{host}"));
-        let (mut certain, mut possible) = (Vec::new(), Vec::new());
+        let sections = ["global", kind, &format!("{kind}.{id}")];
+        let own_mask = format!("host:{host}");
+        let mut certain = Vec::new();
+        let mut possible = Vec::new();
         for entry in self.database.iter().filter(|entry| entry.name == option) {
             let section = sections.iter().position(|section| *section == entry.section);
             let Some((section, mib)) = section.zip(mib(&entry.value)) else { continue };
@@ -106,7 +108,8 @@ pub fn reservation(
 ) -> (Reservation, Vec<String>) {
     let (memory_mib, cpus) =
         if spec.runs_guests() { of_daemons(name, spec, host, osds, config) } else { (SYSTEM_MIB, 0) };
-    let (memory_max, cpus_max) = (SYSTEM_MIB.max(host.memory_mib / 4 * 3), host.cpus.saturating_sub(1));
+    let memory_max = SYSTEM_MIB.max(host.memory_mib / 4 * 3);
+    let cpus_max = host.cpus.saturating_sub(1);
     let mut warnings = Vec::new();
     if spec.reserved_host_memory_mb.is_none() && memory_mib > memory_max {
         warnings.push(format!(

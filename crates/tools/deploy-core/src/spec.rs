@@ -160,7 +160,9 @@ impl Spec {
 
     /// What it wants of the steward, but for the gateways to watch.
     pub fn steward(&self) -> Described {
-        let (notify, stores, schedules) = (self.notify.clone(), self.stores.clone(), self.schedules.clone());
+        let notify = self.notify.clone();
+        let stores = self.stores.clone();
+        let schedules = self.schedules.clone();
         Described { notify, stores, schedules, damping: self.damping, gateways: BTreeMap::new() }
             .with_defaults()
     }

@@ -24,7 +24,8 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
 }
 
 fn without_comment(line: &str) -> &str {
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     for (at, c) in line.char_indices() {
         match (quote, c) {
             (None, '#') => return &line[..at],

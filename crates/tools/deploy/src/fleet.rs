@@ -70,7 +70,8 @@ impl<'a> Fleet<'a> {
             self.folder.note_host(name, Some(target))?;
         }
         let work = self.links.iter_mut().filter_map(|(name, (_, link))| Some((name, link, stage.get(name)?)));
-        let (report, folder) = (self.report, self.folder);
+        let report = self.report;
+        let folder = self.folder;
         let ends = side_by_side(work, |(name, link, steps)| {
             let done = steps.iter().try_for_each(|step| {
                 report.say(name, Level::Info, &step.to_string());
@@ -89,7 +90,8 @@ impl<'a> Fleet<'a> {
 
     /// Connects anew to a host that was told to reboot. It answers as such only after the reboot.
     fn await_boot(&mut self, name: &str) -> Result<(), Failure> {
-        let ((target, _), began) = (self.links.remove(name).expect("it has taken a step"), Instant::now());
+        let (target, _) = self.links.remove(name).expect("it has taken a step");
+        let began = Instant::now();
         let link = loop {
             match self.gather_from(&target, &Request::GatherFacts(None)) {
                 Ok((link, host)) if !host.is_rebooting => break link,

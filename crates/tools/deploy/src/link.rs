@@ -49,7 +49,8 @@ pub fn start_script() -> io::Result<String> {
     let program = fetch(THIS_PROGRAM.as_ref(), INSTALLED, SEND, 3, "program")?;
     let installed = format!("{CLIENT_LIB}/{}", client_lib::FILE);
     let library = own_library().map(|file| fetch(&file, &installed, SEND_LIBRARY, 5, SENT_LIBRARY));
-    let (library, arch) = (library.transpose()?.unwrap_or_default(), std::env::consts::ARCH);
+    let library = library.transpose()?.unwrap_or_default();
+    let arch = std::env::consts::ARCH;
     Ok(format!(
         r#"sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh sh -ec '
         export PATH=/usr/sbin:/usr/bin:/sbin:/bin; cd /
@@ -92,8 +93,8 @@ impl Link {
             command.arg(script).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut child = child
             .map_err(|e| Failure::new(format!("cannot run ssh: {e}"), "apt-get install openssh-client"))?;
-        let (to, from) =
-            (child.stdin.take().expect("piped"), BufReader::new(child.stdout.take().expect("piped")));
+        let to = child.stdin.take().expect("piped");
+        let from = BufReader::new(child.stdout.take().expect("piped"));
         let complaints = child.stderr.take().map(|e| std::thread::spawn(|| read_complaints(e)));
         let mut link = Link { target: target.clone(), child, to, from, complaints };
         if let Err(e) = link.greet() {

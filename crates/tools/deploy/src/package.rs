@@ -81,8 +81,8 @@ pub fn build(
         symlink("../bin/loligo", inside(link)?)?;
     }
     if let Some(folder) = library {
-        let (from, to) =
-            (folder.join(client_lib::FILE), inside(&format!("{CLIENT_LIB}/{}", client_lib::FILE))?);
+        let from = folder.join(client_lib::FILE);
+        let to = inside(&format!("{CLIENT_LIB}/{}", client_lib::FILE))?;
         bytes += fs::copy(&from, &to).with_context(|| format!("cannot read {}", from.display()))?;
         fs::set_permissions(&to, Permissions::from_mode(0o644))?;
         for name in client_lib::SONAMES {

@@ -90,7 +90,8 @@ async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result
         ensure!(is_free, "{} holds something else: move it away, and repeat this", path.display());
     }
     client_files::secure(openrc, &roots)?;
-    let (login, began) = (Openrc::read(openrc)?, Instant::now());
+    let login = Openrc::read(openrc)?;
+    let began = Instant::now();
     let api = loop {
         match login.open().await {
             Err(_) if began.elapsed() < SPREAD => tokio::time::sleep(Duration::from_millis(200)).await,

@@ -73,7 +73,8 @@ impl Plan {
 /// Cuts records into requests. One that fits no request is an `Err`.
 pub fn batches(mut records: &[Value]) -> impl Iterator<Item = Result<&[Value], &Value>> {
     std::iter::from_fn(move || {
-        let (first, mut bytes) = (records.first()?, 0);
+        let first = records.first()?;
+        let mut bytes = 0;
         let fitting = records.iter().take(BATCH_MAX).take_while(|record| {
             bytes += record.to_string().len() + 1;
             bytes <= BYTES_MAX

@@ -98,7 +98,8 @@ async fn turn(
         let outcome = target.call(direction(&target.api, &ids)).await?;
         refused.extend(findings(outcome, "", &records(batch)));
     }
-    let (mut reported, mut since) = (BTreeSet::new(), Instant::now());
+    let mut reported = BTreeSet::new();
+    let mut since = Instant::now();
     let now = loop {
         let now = selection.find(target).await?;
         let busy: Vec<&Unit> = now.iter().filter(|unit| unit.is_busy).collect();

@@ -118,13 +118,15 @@ async fn identity(source: &Source, plan: &mut Plan) -> anyhow::Result<()> {
     plan.of_mut(Kind::Region).extend(source.region.iter().map(|id| json!({"id": id})));
     for rule in source.list(IDENTITY, "/role_inferences", "role_inferences").await? {
         for implied in rule["implies"].as_array().into_iter().flatten() {
-            let (prior, implied) = (field(&rule["prior_role"], "id"), field(implied, "id"));
+            let prior = field(&rule["prior_role"], "id");
+            let implied = field(implied, "id");
             plan.of_mut(Kind::ImpliedRole)
                 .push(json!({"id": format!("{prior}/{implied}"), "prior": prior, "implied": implied}));
         }
     }
     for member in plan.of_mut(Kind::Membership) {
-        let (user, group) = (field(member, "id"), field(member, "group_id"));
+        let user = field(member, "id");
+        let group = field(member, "group_id");
         *member = json!({"id": format!("{user}/{group}"), "user_id": user, "group_id": group});
     }
     for a in plan.of_mut(Kind::Assignment) {
@@ -296,7 +298,8 @@ pub async fn import(
     hashes: Option<BTreeMap<String, String>>,
     is_dry: bool,
 ) -> anyhow::Result<()> {
-    let (mut plan, progress) = (Plan::default(), Progress::start());
+    let mut plan = Plan::default();
+    let progress = Progress::start();
     progress.step("reading the source");
     lists(source, &mut plan).await?;
     left_behind::name_all(source, &mut plan).await?;

@@ -107,7 +107,8 @@ impl Source {
             .as_ref()
             .map(|path| crate::files::read(path.as_ref(), |text| Ok(text.to_owned())))
             .transpose()?;
-        let (keystone, region) = (cloud.keystone().map_err(anyhow::Error::msg)?, cloud.region_name.clone());
+        let keystone = cloud.keystone().map_err(anyhow::Error::msg)?;
+        let region = cloud.region_name.clone();
         let mut source = Source {
             cloud,
             cas,
@@ -174,11 +175,10 @@ impl Source {
     }
 
     async fn log_in(&self) -> anyhow::Result<Value> {
-        let ((client, base), body) = (
-            &self.endpoints["identity"],
-            Bytes::from(self.cloud.login().map_err(anyhow::Error::msg)?.to_string()),
-        );
-        let (path, headers) = (format!("{base}/auth/tokens"), [("content-type", "application/json")]);
+        let (client, base) = &self.endpoints["identity"];
+        let body = Bytes::from(self.cloud.login().map_err(anyhow::Error::msg)?.to_string());
+        let path = format!("{base}/auth/tokens");
+        let headers = [("content-type", "application/json")];
         let what = format!("the login at {}", client.authority());
         let answer =
             with_retries(&what, async || Ok(client.request("POST", &path, &headers, body.clone()).await?))
@@ -204,8 +204,8 @@ impl Source {
         let Some((client, base)) = service.0.iter().find_map(|kind| self.endpoints.get(*kind)) else {
             return Ok(None);
         };
-        let (path, what) =
-            (format!("{base}{path}"), format!("{method} {path} at the source's {}", service.0[0]));
+        let what = format!("{method} {path} at the source's {}", service.0[0]);
+        let path = format!("{base}{path}");
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
         let once = async || {
             let token = self.token.borrow().clone();
@@ -249,7 +249,9 @@ impl Source {
         first: &str,
         key: &str,
     ) -> anyhow::Result<Option<Vec<Value>>> {
-        let (mut all, mut path, mut visited) = (Vec::new(), first.to_owned(), BTreeSet::new());
+        let mut all = Vec::new();
+        let mut path = first.to_owned();
+        let mut visited = BTreeSet::new();
         loop {
             let Some(mut page) = self.request(service, "GET", &path, &Value::Null).await? else {
                 ensure!(visited.is_empty(), "the source has lost its place in {first}: run the import again");

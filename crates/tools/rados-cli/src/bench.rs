@@ -77,7 +77,8 @@ impl Watcher {
             }
             let heading = ["sec", "Cur ops", "started", "finished", "avg MB/s", "cur MB/s"];
             let [a, b, c, d, e, f] = heading;
-            let (last, mean) = ("last lat(s)", "avg lat(s)");
+            let last = "last lat(s)";
+            let mean = "avg lat(s)";
             writeln!(out, "{time}{a:>5}{b:>8}{c:>10}{d:>10}{e:>10}{f:>10}{last:>12}{mean:>12}")?;
         }
         let new = c.finished - self.last_finished;
@@ -110,8 +111,11 @@ impl Watcher {
             })),
             None => {
                 let last = if new > 0 { g(last) } else { "-".to_owned() };
-                let (mean, now, lat) = (g(mean), g(now), g(c.mean()));
-                let (started, finished) = (c.started, c.finished);
+                let mean = g(mean);
+                let now = g(now);
+                let lat = g(c.mean());
+                let started = c.started;
+                let finished = c.finished;
                 writeln!(
                     out,
                     "{time}{sec:>5} {flying:>7} {started:>9} {finished:>9} {mean:>9} {now:>9} {last:>11} {lat:>11}"
@@ -224,7 +228,9 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
                 "object_prefix": object_prefix,
             });
         } else {
-            let (op, object, time) = (last.op_size, last.object_size, watcher.prefix());
+            let op = last.op_size;
+            let object = last.object_size;
+            let time = watcher.prefix();
             writeln!(
                 w.out,
                 "{time}Maintaining {ios} concurrent writes of {op} bytes to objects of size {object} for up to {seconds} seconds or {max_objects} objects"
@@ -234,7 +240,8 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     }
     let counts = Arc::new(Mutex::new(Counts::default()));
     let begun = Instant::now();
-    let (shared, of_client) = (counts.clone(), pool.clone());
+    let shared = counts.clone();
+    let of_client = pool.clone();
     let load = w.cluster.run(move |local| load::run(of_client.over(local), plan, shared));
     tokio::pin!(load);
     let mut seconds = tokio::time::interval(Duration::from_secs(1));
@@ -259,7 +266,8 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
             let begun = Instant::now();
             writeln!(w.out, "{}Cleaning up (deleting benchmark objects)", watcher.prefix())?;
             remove_run(w.out, &pool, &last, ios).await?;
-            let (time, took) = (watcher.prefix(), g(begun.elapsed().as_secs_f64()));
+            let time = watcher.prefix();
+            let took = g(begun.elapsed().as_secs_f64());
             writeln!(w.out, "{time}Clean up completed and total clean up time :{took}")?;
             pool.remove(run_name).await.map_err(failed)?;
         }
@@ -288,7 +296,8 @@ fn summary(
 ) -> Result<(), Fail> {
     let is_write = kind == Kind::Write;
     let rate = c.finished as f64 / elapsed;
-    let (b, i) = (&watcher.bandwidth, &watcher.iops);
+    let b = &watcher.bandwidth;
+    let i = &watcher.iops;
     // A run that ended within its first second was never measured.
     let (iops_max, iops_min) = if i.count == 0 { (rate.trunc(), rate.trunc()) } else { (i.max, i.min) };
     // For people, for programs, in the summary of reads, and whether it is a whole number.

@@ -134,7 +134,8 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
         listed.nspace = Bytes::from_static(ALL_NAMESPACES);
     }
     // Namespaces with a run, and those that say what it was.
-    let (mut with_data, mut with_run) = (BTreeSet::new(), BTreeSet::new());
+    let mut with_data = BTreeSet::new();
+    let mut with_run = BTreeSet::new();
     let mut objects = Objects::of(listed, None);
     while let Some(page) = objects.next().await.map_err(cannot_list)? {
         for x in page {

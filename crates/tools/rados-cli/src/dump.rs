@@ -200,7 +200,10 @@ impl Sections {
         let head = sections.read(16)?;
         let mut d = Decoder::new(&head);
         let mut number = || d.u32().map_err(unreadable);
-        let (magic, version, header, footer) = (number()?, number()?, number()?, number()?);
+        let magic = number()?;
+        let version = number()?;
+        let header = number()?;
+        let footer = number()?;
         if magic != MAGIC {
             return Err(damaged(format!("Invalid magic number: 0x{magic:x} vs. 0x{MAGIC:x}")));
         }
@@ -265,7 +268,8 @@ pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
     };
     let failed = |e| Fail::with("error from import", e);
     let sections = Sections::open(from).map_err(failed)?;
-    let (is_dry, keeps) = (has("--dry-run"), has("--no-overwrite"));
+    let is_dry = has("--dry-run");
+    let keeps = has("--no-overwrite");
     let mut import = Import { pool: present(&pool), sections, is_dry, keeps, out: w.out };
     import.run().await.map_err(failed)
 }
@@ -299,7 +303,8 @@ impl Import<'_> {
 
     async fn object(&mut self, begin: &Bytes) -> Result<(), Errno> {
         let id: HObject = body(begin, |d| d.get())?;
-        let (mut pool, name) = (self.pool.in_namespace(id.nspace.clone()), id.name.clone());
+        let mut pool = self.pool.in_namespace(id.nspace.clone());
+        let name = id.name.clone();
         pool.key = id.key.clone();
 
         let (text, is_wanted) = if id.nspace == INTERNAL {

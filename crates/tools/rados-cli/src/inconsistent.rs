@@ -25,7 +25,9 @@ pub async fn list(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
         aside(&format!("bad pg: {text}"));
         return Ok(());
     };
-    let (mut epoch, mut after, mut all) = (0, ObjectId::default(), Vec::new());
+    let mut epoch = 0;
+    let mut after = ObjectId::default();
+    let mut all = Vec::new();
     loop {
         let from = (&after.nspace[..], &after.name[..], after.snap);
         let op = Op::read().list_inconsistent_after(snapsets, epoch, from, PAGE as u64);
@@ -97,7 +99,9 @@ fn object_info(bytes: &Bytes) -> Value {
     let flags: Vec<&str> =
         (0..).zip(FLAGS).filter(|(bit, _)| info.has(1 << bit)).map(|(_, name)| name).collect();
     let watchers = info.watchers.iter().map(|((_, who), watch)| {
-        let (cookie, timeout, addr) = (watch.cookie, watch.timeout_secs, watch.addr.to_string());
+        let cookie = watch.cookie;
+        let timeout = watch.timeout_secs;
+        let addr = watch.addr.to_string();
         (who.to_string(), json!({"cookie": cookie, "timeout_seconds": timeout, "addr": addr}))
     });
     json!({

@@ -25,7 +25,8 @@ fn kind_name(k: u8) -> &'static str {
 pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     let (_, pool) = w.pool()?;
     let [_, command, object, args @ ..] = &w.words[..] else { return Err(Fail::Usage) };
-    let (object, o) = (object.bytes(), &w.options);
+    let object = object.bytes();
+    let o = &w.options;
     let duration = o.lock_duration.as_deref().map_or(Ok(0), size);
     let seconds = duration.map_err(|why| Fail::Number(invalid("lock-duration", &why), Errno::EINVAL))?;
     let is_shared = match o.lock_type.as_deref() {

@@ -22,7 +22,8 @@ const AHEAD: usize = 4;
 const ONE_REQUEST_MAX: usize = 64 << 20;
 
 pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
-    let (name, (object, args)) = (w.pool()?.0.to_owned(), w.object(1)?);
+    let name = w.pool()?.0.to_owned();
+    let (object, args) = w.object(1)?;
     let path = args[0].clone();
     let failed = |e| Fail::with(format_args!("error getting {name}/{}", shown(&object)), e);
     let pool = w.pool()?.1.clone();
@@ -143,7 +144,8 @@ impl Input {
 }
 
 pub async fn put(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
     let done = put_object(&pool, &object, &mut input, w.options.offset).await;
     done.map_err(|e| Fail::with(format_args!("error putting {name}/{}", shown(&object)), e))
@@ -256,7 +258,8 @@ async fn copy_in(
 }
 
 pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let failed = |e| Fail::with(format_args!("error appending {name}/{}", shown(&object)), e);
     let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
     // (One after the other: a piece behind one that failed would stand in its place.)
@@ -272,7 +275,8 @@ pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn truncate(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((_, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (_, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let Ok(size) = args[0].text()?.parse::<i64>() else {
         return Err(Fail::Message(format!("Invalid value for size: '{}'", args[0])));
     };
@@ -285,13 +289,15 @@ pub async fn truncate(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn create(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
     let done = pool.operate(object.clone(), Op::write().create(true)).await;
     done.map(drop).map_err(|e| Fail::with(format_args!("error creating {name}/{}", shown(&object)), e))
 }
 
 pub async fn touch(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(0)?;
     let mut op = Op::write().create(false);
     if let Some(text) = args.first() {
         let seconds: i64 = text
@@ -360,7 +366,8 @@ pub async fn copy_object(
 }
 
 pub async fn stat(w: &mut Work<'_>, with_fraction: bool) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
     let at = format!("{name}/{}", shown(&object));
     let found = pool.stat(object).await;
     let (size, mut mtime) = found.map_err(|e| Fail::with(format_args!(" error stat-ing {at}"), e))?;
@@ -371,7 +378,8 @@ pub async fn stat(w: &mut Work<'_>, with_fraction: bool) -> Result<(), Fail> {
 }
 
 pub async fn mapext(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
     let found = pool.operate(object.clone(), Op::read().map_extents()).await;
     let extents = found.and_then(|a| op::extents(&a.output(0)));
     let extents =
@@ -383,7 +391,8 @@ pub async fn mapext(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn alloc_hint(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(2)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(2)?;
     let number = |what, text: &str| {
         text.parse::<i64>().map(|n| n as u64).map_err(|_| {
             aside(&format!("couldn't parse {what}: {}", not_integer(text)));

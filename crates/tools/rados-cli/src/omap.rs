@@ -53,8 +53,11 @@ fn show(out: &mut dyn Write, what: &str, bytes: &Bytes, file: Option<&Word>) -> 
 }
 
 pub async fn keys(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
-    let (name, pool, mut after) = (name.to_owned(), pool.clone(), Bytes::new());
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
+    let name = name.to_owned();
+    let pool = pool.clone();
+    let mut after = Bytes::new();
     loop {
         let page = pool.operate(object.clone(), Op::read().omap_get_keys(&after, PAGE)).await;
         let page = page.and_then(|a| op::omap_keys(&a.output(0)));
@@ -70,8 +73,11 @@ pub async fn keys(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn values(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
-    let (name, pool, mut after) = (name.to_owned(), pool.clone(), Bytes::new());
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
+    let name = name.to_owned();
+    let pool = pool.clone();
+    let mut after = Bytes::new();
     loop {
         let page = pool.operate(object.clone(), Op::read().omap_get(&after, b"", PAGE)).await;
         let page = page.and_then(|a| op::omap_pairs(&a.output(0)));
@@ -93,7 +99,8 @@ pub async fn values(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, key, args)) = (w.pool()?, key(w)?);
+    let (name, pool) = w.pool()?;
+    let (object, key, args) = key(w)?;
     if args.len() > 1 {
         return Err(Fail::Usage);
     }
@@ -111,7 +118,8 @@ pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, key, args)) = (w.pool()?, key(w)?);
+    let (name, pool) = w.pool()?;
+    let (object, key, args) = key(w)?;
     let value = match (&w.options.input_file, &args[..]) {
         (Some(file), [] | [_]) => match word_of(file) {
             Err(Fail::Message(text)) => {
@@ -128,7 +136,8 @@ pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, key, args)) = (w.pool()?, key(w)?);
+    let (name, pool) = w.pool()?;
+    let (object, key, args) = key(w)?;
     if !args.is_empty() {
         return Err(Fail::Usage);
     }
@@ -152,14 +161,16 @@ pub async fn clear(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn get_header(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(0)?;
     let header = pool.operate(object.clone(), Op::read().omap_get_header()).await;
     let header = header.map_err(failed("getting omap header", &name, &object))?.output(0);
     show(w.out, "header", &header, args.first())
 }
 
 pub async fn set_header(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let op = Op::write().omap_set_header(args[0].bytes());
     let done = pool.operate(object.clone(), op).await;
     done.map(drop).map_err(failed("setting omap value", &name, &object))

@@ -27,7 +27,8 @@ pub fn lspools(w: &mut Work<'_>) -> Result<(), Fail> {
 
 /// The numbers that `df` shows of a pool: for its table a unit, and the name in JSON.
 fn figures(p: &PoolStat, per_pool: bool) -> [(&'static str, i64, bool); 13] {
-    let (sum, store) = (&p.stats.sum, &p.store_stats);
+    let sum = &p.stats.sum;
+    let store = &p.store_stats;
     let used = if per_pool {
         store.allocated.wrapping_add(store.omap_allocated)
     } else {

@@ -36,7 +36,9 @@ impl Last {
         }
         let read = || {
             let mut d = Decoder::new(&notes);
-            let (object_size, ops, pid) = (d.u64()?, d.u32()?, d.u32()?);
+            let object_size = d.u64()?;
+            let ops = d.u32()?;
+            let pid = d.u32()?;
             let op_size = if d.is_empty() { object_size } else { d.u64()? };
             Ok(Last { object_size, op_size, ops, pid })
         };

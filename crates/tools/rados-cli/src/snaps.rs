@@ -65,7 +65,8 @@ pub async fn rollback(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn of_object(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
     let found = pool.clones(object.clone()).await;
     let failed = |e| Fail::with(format_args!("error listing snap shots {name}/{}", shown(&object)), e);
     let (clones, _) = found.map_err(failed)?;

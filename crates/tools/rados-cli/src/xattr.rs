@@ -26,7 +26,8 @@ fn failed<'a>(
 }
 
 pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let (name, pool) = w.pool()?;
+    let (object, _) = w.object(0)?;
     let found = pool.get_xattrs(object.clone()).await;
     let failed = |e| Fail::with(format_args!("error getting xattr set {name}/{}", shown(&object)), e);
     for attr in found.map_err(failed)?.keys() {
@@ -36,14 +37,16 @@ pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let value = pool.get_xattr(object.clone(), &args[0].bytes()).await;
     let value = value.map_err(failed("getting", &name, &object, &args[0]))?;
     Ok(w.out.write_all(&value)?)
 }
 
 pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let value = match &args[..] {
         [_] => stdin()?,
         [_, value] => value.bytes(),
@@ -54,7 +57,8 @@ pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
 }
 
 pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
-    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let (name, pool) = w.pool()?;
+    let (object, args) = w.object(1)?;
     let done = pool.remove_xattr(object.clone(), &args[0].bytes()).await;
     done.map_err(failed("removing", &name, &object, &args[0]))
 }

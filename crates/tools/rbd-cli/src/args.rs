@@ -76,7 +76,8 @@ fn option_in(word: &str) -> Option<(Option<&'static Opt>, Option<&str>)> {
 
 /// The words that are no options or their values.
 fn plain_words(words: &[String]) -> Vec<String> {
-    let (mut plain, mut words) = (Vec::new(), words.iter());
+    let mut plain = Vec::new();
+    let mut words = words.iter();
     while let Some(word) = words.next() {
         if word == "--" {
             plain.extend(words.cloned());

@@ -74,7 +74,9 @@ impl Plan {
             pattern::ONE_AFTER_THE_OTHER => "full sequential",
             _ => "sequential",
         };
-        let (size, threads, total) = (self.size, self.threads, self.total);
+        let size = self.size;
+        let threads = self.threads;
+        let total = self.total;
         format!("bench  type {kind} io_size {size} io_threads {threads} bytes {total} pattern {pattern}")
     }
     /// Where each thread begins.
@@ -98,7 +100,8 @@ pub async fn bench(call: &Call) -> Done {
     let plan = Plan::read(call)?;
     call.with_image(&names, plan.kind == kind::READ, async |image| {
         if plan.size > image.size() {
-            let (size, all) = (byte_u(plan.size), byte_u(image.size()));
+            let size = byte_u(plan.size);
+            let all = byte_u(image.size());
             let text = format!("io-size {size} larger than image size {all}");
             return Err(Fail::wrong(text).and("bench failed"));
         }
@@ -129,11 +132,17 @@ impl Rates {
 async fn run(image: &LocalImage, plan: &Plan) -> Done {
     say(&plan.headline())?;
     say("  SEC       OPS   OPS/SEC   BYTES/SEC")?;
-    let (rados, blocks) = (&image.pool().rados, image.size() / plan.size);
-    let (bytes, mut positions) =
-        (Bytes::from(vec![rados.random() as u8; plan.size as usize]), plan.starts(image, blocks));
-    let (start, mut last, mut since, mut rates) = (Instant::now(), Duration::ZERO, 0, Rates::default());
-    let (mut running, mut reads, mut writes) = (JoinSet::new(), 0u64, 0u64);
+    let rados = &image.pool().rados;
+    let blocks = image.size() / plan.size;
+    let bytes = Bytes::from(vec![rados.random() as u8; plan.size as usize]);
+    let mut positions = plan.starts(image, blocks);
+    let start = Instant::now();
+    let mut last = Duration::ZERO;
+    let mut since = 0;
+    let mut rates = Rates::default();
+    let mut running = JoinSet::new();
+    let mut reads = 0u64;
+    let mut writes = 0u64;
     let step = if plan.pattern == pattern::ONE_AFTER_THE_OTHER { plan.threads } else { 1 };
     for i in 0..plan.total.div_ceil(plan.size) {
         if running.len() as u64 >= plan.threads {
@@ -146,7 +155,9 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
         } else {
             (*position + step) % blocks
         };
-        let (image, bytes, size) = (image.clone(), bytes.clone(), plan.size);
+        let image = image.clone();
+        let bytes = bytes.clone();
+        let size = plan.size;
         if rados.random() % 100 < plan.reads {
             reads += 1;
             running.spawn_local(async move { image.read(offset, size).await.map(drop) });
@@ -159,7 +170,8 @@ async fn run(image: &LocalImage, plan: &Plan) -> Done {
         if now.as_secs() != last.as_secs() {
             rates.add(now - last, since);
             (last, since) = (now, 0);
-            let (rate, ops) = (rates.per_second(), reads + writes - running.len() as u64);
+            let rate = rates.per_second();
+            let ops = reads + writes - running.len() as u64;
             let speed = byte_u((rate * plan.size as f64) as u64);
             say(&format!("{:5}  {ops:8}  {:>8}  {speed:>8}/s", now.as_secs(), fmt_g(rate, 6)))?;
         }

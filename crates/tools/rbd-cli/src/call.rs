@@ -60,7 +60,8 @@ impl Call {
         let client = self.conf.teller().await.tried("rbd: couldn't connect to the cluster")?;
         let answer = client.manager(None, command.to_string(), Default::default()).await;
         if answer.code < 0 {
-            let (errno, prefix) = (Errno::new(-answer.code), command["prefix"].as_str().unwrap_or_default());
+            let errno = Errno::new(-answer.code);
+            let prefix = command["prefix"].as_str().unwrap_or_default();
             return Err(Fail::new(
                 errno,
                 format!("rbd: {prefix} failed: {}: {}", errno_text(errno), answer.outs),
@@ -147,7 +148,8 @@ impl Call {
 
 /// Waits until the user, or the system, wants the program to end. Gives the exit code.
 async fn interrupted() -> i32 {
-    let (interrupt, terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
+    let interrupt = signal(SignalKind::interrupt());
+    let terminate = signal(SignalKind::terminate());
     let (Ok(mut interrupt), Ok(mut terminate)) = (interrupt, terminate) else { return pending().await };
     // (As a shell shows them.)
     tokio::select! {

@@ -89,7 +89,8 @@ async fn global_options(call: &Call, who: &str) -> Result<BTreeMap<String, (Stri
     let mut all = BTreeMap::<String, (String, String)>::new();
     for entry in dump.as_array().into_iter().flatten() {
         let field = |name: &str| entry[name].as_str().unwrap_or_default().to_owned();
-        let (name, section) = (field("name"), field("section"));
+        let name = field("name");
+        let section = field("section");
         let is_better = all.get(&name).is_none_or(|(_, old)| rank(&section) > rank(old));
         if name.starts_with("rbd_") && rank(&section).is_some() && is_better {
             all.insert(name, (field("value"), section));
@@ -100,7 +101,8 @@ async fn global_options(call: &Call, who: &str) -> Result<BTreeMap<String, (Stri
 
 /// `rbd config global get`
 pub async fn global_get(call: &Call) -> Done {
-    let (who, key) = (who(call)?, key(call, 1)?);
+    let who = who(call)?;
+    let key = key(call, 1)?;
     match global_options(call, who).await?.get(key.name) {
         Some((value, section)) if section == who => say(value),
         _ => Err(not_set(key.name)(Errno::ENOENT)),
@@ -108,20 +110,23 @@ pub async fn global_get(call: &Call) -> Done {
 }
 /// `rbd config global set`
 pub async fn global_set(call: &Call) -> Done {
-    let (who, key) = (who(call)?, key(call, 1)?);
+    let who = who(call)?;
+    let key = key(call, 1)?;
     let value = call.args.positional(2).unwrap_or_default();
     let set = json!({"prefix": "config set", "who": who, "name": key.name, "value": value});
     command(&call.cluster().await?, set, &format!("rbd: error setting {}", key.name)).await.map(drop)
 }
 /// `rbd config global remove`
 pub async fn global_remove(call: &Call) -> Done {
-    let (who, key) = (who(call)?, key(call, 1)?);
+    let who = who(call)?;
+    let key = key(call, 1)?;
     let remove = json!({"prefix": "config rm", "who": who, "name": key.name});
     command(&call.cluster().await?, remove, &format!("rbd: error removing {}", key.name)).await.map(drop)
 }
 /// `rbd config global list`
 pub async fn global_list(call: &Call) -> Done {
-    let (who, form) = (who(call)?, Form::read(&call.args)?);
+    let who = who(call)?;
+    let form = Form::read(&call.args)?;
     let all = global_options(call, who).await?;
     let nodes = all.iter().map(|(name, (value, section))| {
         Fields::new()
@@ -250,7 +255,8 @@ pub async fn image_remove(call: &Call) -> Done {
 }
 /// `rbd config image list`
 pub async fn image_list(call: &Call) -> Done {
-    let ((names, _), form) = (image(call)?, Form::read(&call.args)?);
+    let (names, _) = image(call)?;
+    let form = Form::read(&call.args)?;
     call.with_image(&names, true, async |image| {
         let failed = "rbd: failed to list config";
         let of_pool = pool_metadata(image.pool()).await.tried(failed)?;

@@ -75,7 +75,8 @@ impl Target {
 
 /// `rbd export`
 pub async fn export(call: &Call) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let names = Names::read(args, IMAGE, &mut arg_index, Snap::Maybe, Strict::No)?;
     let path = path(args, &mut arg_index)?;
     let failed = "rbd: export error";
@@ -93,7 +94,8 @@ pub async fn export(call: &Call) -> Done {
 
 /// The bytes alone.
 async fn content(image: &LocalImage, to: &mut Target, progress: &Progress) -> Result<(), Errno> {
-    let (size, layout) = (image.size(), image.header().layout);
+    let size = image.size();
+    let layout = image.header().layout;
     let period = layout.object_size() * layout.stripe().1;
     let read = |i: u64| image.read(i * period, period.min(size - i * period));
     let mut at = 0;
@@ -136,14 +138,16 @@ async fn with_snaps(image: &LocalImage, to: &mut Target, progress: &Progress) ->
 
 /// `rbd export-diff`
 pub async fn export_diff(call: &Call) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let names = Names::read(args, IMAGE, &mut arg_index, Snap::Maybe, Strict::No)?;
     let path = path(args, &mut arg_index)?;
     let failed = "rbd: export-diff error";
     call.with_image(&names, true, async |image| {
         let mut to = Target::create(&path).tried(failed)?;
         let progress = Progress::new(args, "Exporting image");
-        let (from, snap) = (args.text("from-snap"), Some(names.snap.as_str()).filter(|s| !s.is_empty()));
+        let from = args.text("from-snap");
+        let snap = Some(names.snap.as_str()).filter(|s| !s.is_empty());
         let step = |done, all| progress.step(done, all);
         let whole = args.is("whole-object");
         let exported = diff(image, from, snap, whole, Version::One, &mut to, &step).await;
@@ -167,7 +171,8 @@ async fn diff(
     to: &mut Target,
     progress: &impl Fn(u64, u64),
 ) -> Result<(), Errno> {
-    let (header, size) = (image.header(), image.size());
+    let header = image.header();
+    let size = image.size();
     let mut changes: Vec<Changed> = Vec::new();
     if size > 0 {
         let tell = |c| {

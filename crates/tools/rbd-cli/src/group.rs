@@ -68,7 +68,8 @@ fn member(call: &Call, by_id: bool) -> Result<(Names, Names), Fail> {
 /// `rbd group image add`
 pub async fn image_add(call: &Call) -> Done {
     let (of, image) = member(call, false)?;
-    let (pool, from) = (call.pool(&of).await?, call.pool(&image).await?);
+    let pool = call.pool(&of).await?;
+    let from = call.pool(&image).await?;
     let add = async || {
         let group = group::id_of(&pool, &of.image).await?;
         let id = directory::id_of(&from, &image.image).await?;
@@ -84,7 +85,8 @@ pub async fn image_remove(call: &Call) -> Done {
     if id.is_some() && !image.image.is_empty() {
         return Err(Fail::wrong("trying to access image using both name and id. "));
     }
-    let (pool, from) = (call.pool(&of).await?, call.pool(&image).await?);
+    let pool = call.pool(&of).await?;
+    let from = call.pool(&image).await?;
     let remove = async || {
         let group = group::id_of(&pool, &of.image).await?;
         let id = match id {
@@ -98,7 +100,8 @@ pub async fn image_remove(call: &Call) -> Done {
 
 /// `rbd group image list`
 pub async fn image_list(call: &Call) -> Done {
-    let (names, form) = (named(call)?, Form::read(&call.args)?);
+    let names = named(call)?;
+    let form = Form::read(&call.args)?;
     let pool = call.pool(&names).await?;
     let images = members(&pool, &names.image).await.tried("rbd: listing images failed")?;
     let nodes = images.iter().map(|(names, state)| {
@@ -149,7 +152,8 @@ pub async fn snap_create(call: &Call) -> Done {
 
 /// `rbd group snap list`
 pub async fn snap_list(call: &Call) -> Done {
-    let (names, form) = (named(call)?, Form::read(&call.args)?);
+    let names = named(call)?;
+    let form = Form::read(&call.args)?;
     let pool = call.pool(&names).await?;
     let failed = "rbd: listing group snapshots failed";
     let snaps = match group::id_of(&pool, &names.image).await {

@@ -185,7 +185,8 @@ pub async fn rename(call: &Call) -> Done {
         return Err(Fail::wrong(text));
     }
     if from.namespace != to.namespace {
-        let (a, b) = (&from.namespace, &to.namespace);
+        let a = &from.namespace;
+        let b = &to.namespace;
         let text =
             format!("mv/rename across namespaces not supported\nsource namespace: {a} dest namespace: {b}");
         return Err(Fail::wrong(text));
@@ -196,7 +197,8 @@ pub async fn rename(call: &Call) -> Done {
 
 /// `rbd resize`
 pub async fn resize(call: &Call) -> Done {
-    let (args, names) = (&call.args, named(call)?);
+    let args = &call.args;
+    let names = named(call)?;
     let size = args.number("size").ok_or_else(|| Fail::wrong("must specify --size <M/G/T>"))?;
     call.with_image(&names, false, async |image| {
         if image.size() == size {

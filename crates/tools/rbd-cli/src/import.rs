@@ -130,7 +130,8 @@ impl Writes {
     /// Writes what is not zero, and with `zeros` also those.
     async fn write(&mut self, offset: u64, bytes: &Bytes, zeros: bool) -> Result<(), Errno> {
         for (start, end, is_zero) in runs(bytes, self.piece) {
-            let (at, image) = (offset + start as u64, self.image.clone());
+            let at = offset + start as u64;
+            let image = self.image.clone();
             if !is_zero {
                 let part = bytes.slice(start..end);
                 self.wait_for_slot().await?;
@@ -179,7 +180,8 @@ fn new_names(call: &Call, path: &str, arg_index: &mut usize) -> Result<Names, Fa
 
 /// `rbd import`
 pub async fn import(call: &Call) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let path = path(args, &mut arg_index)?;
     let names = new_names(call, &path, &mut arg_index)?;
     let pool = call.pool(&names).await?;
@@ -239,7 +241,8 @@ impl Import<'_> {
         let order = if how.order == 0 { 22 } else { how.order.min(25) };
         let size = source.length.unwrap_or(1 << order);
         self.fill(size, &how, async |image| {
-            let (mut writes, mut at) = (Writes::new(image, self.piece), 0);
+            let mut writes = Writes::new(image, self.piece);
+            let mut at = 0;
             loop {
                 let bytes = source.chunk(CHUNK).await?;
                 if bytes.is_empty() {
@@ -325,7 +328,8 @@ async fn skip(source: &mut Source, mut length: u64) -> Result<(), Errno> {
 
 /// `rbd import-diff`
 pub async fn import_diff(call: &Call) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let path = path(args, &mut arg_index)?;
     let names = Names::read(args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
     let failed = "rbd: import-diff failed";

@@ -32,7 +32,8 @@ impl Origin {
     pub async fn of(image: &LocalImage) -> Result<Option<Origin>, Errno> {
         let Some(parent) = image.parent() else { return Ok(None) };
         let pool = parent.pool();
-        let (mut name, mut in_trash) = (parent.name(), false);
+        let mut name = parent.name();
+        let mut in_trash = false;
         if name.is_empty() {
             name = directory::trash_entry(pool, parent.id()).await?.name;
             in_trash = true;
@@ -82,7 +83,8 @@ impl Sheet {
 
 /// The command.
 pub async fn info(call: &Call) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let by_id = args.is("image-id");
     let names = if by_id {
         if args.positional(0).is_some() || args.is("image") {
@@ -101,7 +103,8 @@ pub async fn info(call: &Call) -> Done {
 }
 
 async fn describe(image: &LocalImage, names: &Names) -> Result<Sheet, Errno> {
-    let (h, pool) = (image.header(), image.pool());
+    let h = image.header();
+    let pool = image.pool();
     let name = if names.image.is_empty() {
         directory::name_of(pool, image.id()).await.unwrap_or_else(|_| image.id().to_owned())
     } else {
@@ -110,7 +113,8 @@ async fn describe(image: &LocalImage, names: &Names) -> Result<Sheet, Errno> {
     let mut s =
         Sheet { fields: Fields::new().with("name", name.as_str()), text: format!("rbd image '{name}':\n") };
     s.fields = s.fields.with("id", image.id());
-    let (size, order) = (image.size(), h.layout.order());
+    let size = image.size();
+    let order = h.layout.order();
     let objects = h.layout.objects(size);
     s.fields = s.fields.with("size", size).with("objects", objects).with("order", u64::from(order));
     s.fields = s.fields.with("object_size", h.layout.object_size());

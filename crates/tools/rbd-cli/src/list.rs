@@ -96,7 +96,8 @@ impl Rows {
                 .with("protected", truth(is_protected));
             self.nodes.push(("snapshot", fields.into()));
             let shown = if is_protected { "yes" } else { "" }.to_owned();
-            let (name, size) = (format!("{name}@{}", snap.info.name), byte_u(snap.info.image_size));
+            let name = format!("{name}@{}", snap.info.name);
+            let size = byte_u(snap.info.image_size);
             self.table.row([name, size, origin(&parent), "2".into(), shown, String::new()]);
         }
         Ok(())
@@ -105,7 +106,8 @@ impl Rows {
 
 /// `rbd children`
 pub async fn children(call: &Call) -> Done {
-    let (args, failed) = (&call.args, "rbd: listing children failed");
+    let args = &call.args;
+    let failed = "rbd: listing children failed";
     let names = Names::read(args, IMAGE, &mut 0, Snap::Maybe, Strict::No)?;
     if args.is("snap-id") && !names.snap.is_empty() {
         return Err(Fail::wrong("trying to access snapshot using both name and id."));
@@ -138,7 +140,9 @@ fn show_children(found: &[Relative], all: bool, form: Form) -> Done {
     });
     let line = |f: &Relative| {
         let trash = if f.in_trash { format!(" (trash {})", f.id) } else { String::new() };
-        let (pool, namespace, image) = (f.pool_name.clone(), f.namespace.clone(), f.name.clone());
+        let pool = f.pool_name.clone();
+        let namespace = f.namespace.clone();
+        let image = f.name.clone();
         format!("{}{trash}\n", Names { pool, namespace, image, snap: String::new() })
     };
     form.show("children", Node::array("child", nodes), || found.iter().map(line).collect())
@@ -146,7 +150,8 @@ fn show_children(found: &[Relative], all: bool, form: Form) -> Done {
 
 /// `rbd status`
 pub async fn status(call: &Call) -> Done {
-    let (names, form) = (named(call)?, Form::read(&call.args)?);
+    let names = named(call)?;
+    let form = Form::read(&call.args)?;
     // (The image is not opened: that is refused in some states of a migration.)
     let pool = call.pool(&names).await?;
     let id = directory::id_of(&pool, &names.image).await;

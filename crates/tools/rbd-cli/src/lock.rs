@@ -9,7 +9,8 @@ use types::{EntityName, EntityType, Errno};
 
 /// `rbd lock list`
 pub async fn list(call: &Call) -> Done {
-    let (names, form) = (named(call)?, Form::read(&call.args)?);
+    let names = named(call)?;
+    let form = Form::read(&call.args)?;
     call.with_image(&names, true, async |image| {
         let lock = image.lockers().await.tried("rbd: listing locks failed")?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -61,7 +62,8 @@ pub async fn add(call: &Call) -> Done {
 /// `rbd lock remove`
 pub async fn remove(call: &Call) -> Done {
     let names = named(call)?;
-    let (id, locker) = (call.args.need(1, "lock id")?, call.args.need(2, "locker")?);
+    let id = call.args.need(1, "lock id")?;
+    let locker = call.args.need(2, "locker")?;
     let failed = "rbd: releasing lock failed";
     call.with_image(&names, false, async |image| {
         let number = locker.strip_prefix("client.").and_then(|n| n.parse().ok());

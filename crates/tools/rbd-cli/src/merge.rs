@@ -123,14 +123,16 @@ impl Diff {
 /// The command. It needs no cluster.
 pub fn merge_diff(call: &Call) -> Done {
     let args = &call.args;
-    let (first, second) = (args.need(0, "first diff")?, args.need(1, "second diff")?);
+    let first = args.need(0, "first diff")?;
+    let second = args.need(1, "second diff")?;
     let path = path(args, &mut 2)?;
     let progress = Progress::new(args, "Merging image diff");
     progress.end(merge(first, second, &path, &progress)).map_err(|e| Fail::new(e, "rbd: merge-diff error"))
 }
 
 fn merge(first: &str, second: &str, path: &str, progress: &Progress) -> Result<(), Errno> {
-    let (mut a, mut b) = (Diff::open(first)?, Diff::open(second)?);
+    let mut a = Diff::open(first)?;
+    let mut b = Diff::open(second)?;
     let mut to = Target::create(path).inspect_err(|_| aside(&format!("rbd: error create {path}")))?;
     let merged = join(&mut a, &mut b, &mut to, progress).and_then(|()| to.finish());
     if merged.is_err() && matches!(to, Target::File(_)) {

@@ -12,7 +12,8 @@ fn failed(e: Errno, first: String, then: &str) -> Fail {
 
 /// `rbd image-meta list`
 pub async fn list(call: &Call) -> Done {
-    let (names, form) = (named(call)?, Form::read(&call.args)?);
+    let names = named(call)?;
+    let form = Form::read(&call.args)?;
     call.with_image(&names, true, async |image| {
         let pairs = image.metadata().await;
         let pairs = pairs.map_err(|e| {
@@ -54,7 +55,8 @@ pub async fn get(call: &Call) -> Done {
 /// `rbd image-meta set`
 pub async fn set(call: &Call) -> Done {
     let names = named(call)?;
-    let (key, value) = (call.args.need(1, "metadata key")?, call.args.need(2, "metadata value")?);
+    let key = call.args.need(1, "metadata key")?;
+    let value = call.args.need(2, "metadata value")?;
     call.with_image(&names, false, async |image| {
         let set = match rbd::overrides::check(key, value, true) {
             Ok(_) => image.metadata_set(key, value.as_bytes()).await,

@@ -23,7 +23,8 @@ pub async fn prepare(call: &Call) -> Done {
     let from = Names::read(args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;
     let to = Names::default().read_over(args, DEST, &mut arg_index, Strict::All)?;
     let to = to.checked(DEST, Snap::None, Strict::All)?;
-    let (source, target) = (call.pool(&from).await?, call.pool(&to).await?);
+    let source = call.pool(&from).await?;
+    let target = call.pool(&to).await?;
     let failed = explain("rbd: preparing migration failed");
     let like = migration::like(&source, &from.image).await.map_err(&failed)?;
     let how = how(call, &target, Some(like)).await?;
@@ -35,7 +36,8 @@ pub async fn prepare(call: &Call) -> Done {
 /// `rbd migration execute`
 pub async fn execute(call: &Call) -> Done {
     let names = named(call)?;
-    let (pool, progress) = (call.pool(&names).await?, Progress::new(&call.args, "Image migration"));
+    let pool = call.pool(&names).await?;
+    let progress = Progress::new(&call.args, "Image migration");
     let done = migration::execute(&pool, &names.image, |done, all| progress.step(done, all)).await;
     progress.end(done).map_err(explain("rbd: migration failed"))
 }
@@ -43,7 +45,8 @@ pub async fn execute(call: &Call) -> Done {
 /// `rbd migration abort`
 pub async fn abort(call: &Call) -> Done {
     let names = named(call)?;
-    let (pool, progress) = (call.pool(&names).await?, Progress::new(&call.args, "Abort image migration"));
+    let pool = call.pool(&names).await?;
+    let progress = Progress::new(&call.args, "Abort image migration");
     let done = migration::abort(&pool, &names.image, |done, all| progress.step(done, all)).await;
     progress.end(done).map_err(explain("rbd: aborting migration failed"))
 }
@@ -51,7 +54,8 @@ pub async fn abort(call: &Call) -> Done {
 /// `rbd migration commit`
 pub async fn commit(call: &Call) -> Done {
     let names = named(call)?;
-    let (pool, progress) = (call.pool(&names).await?, Progress::new(&call.args, "Commit image migration"));
+    let pool = call.pool(&names).await?;
+    let progress = Progress::new(&call.args, "Commit image migration");
     // (A commit that was interrupted may have left no status. Without a migration, the commit says so.)
     match migration::status(&pool, &names.image).await {
         Ok(status) if status.import.is_empty() => warn_of_clones(call, &pool, &status.target).await?,
@@ -118,7 +122,8 @@ pub async fn describe(pool: &Pool<Local>, name: &str, id: &str) -> Result<Option
     };
     let keys = ["dest_pool_name", "dest_pool_namespace", "dest_image_name", "dest_image_id"];
     let (fields, target) = add(fields, keys, &status.target);
-    let (state, more) = (status.state.name(), in_brackets(&status.description));
+    let state = status.state.name();
+    let more = in_brackets(&status.description);
     Ok(Some((
         fields.with("state", state).with("state_description", status.description.as_str()),
         format!("Migration:\n\tsource: {source}\n\tdestination: {target}\n\tstate: {state}{more}\n"),

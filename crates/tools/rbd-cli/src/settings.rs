@@ -26,7 +26,8 @@ struct Line {
 impl Line {
     fn read(words: Vec<String>) -> Line {
         let (options, words) = rados::take_options(words);
-        let (mut who, mut rest) = (BTreeMap::new(), Vec::new());
+        let mut who = BTreeMap::new();
+        let mut rest = Vec::new();
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
             if word == "--" {

@@ -32,12 +32,15 @@ fn image_or_id(call: &Call) -> Result<Names, Fail> {
 
 /// `rbd snap list`
 pub async fn list(call: &Call) -> Done {
-    let (names, form, all) = (image_or_id(call)?, Form::read(&call.args)?, call.args.is("all"));
+    let names = image_or_id(call)?;
+    let form = Form::read(&call.args)?;
+    let all = call.args.is("all");
     call.with_image(&names, true, async |image| {
         let header = image.header();
         let mut headings = vec!["SNAPID", "NAME", "SIZE", "PROTECTED", "TIMESTAMP"];
         headings.extend(all.then_some("NAMESPACE"));
-        let (mut nodes, mut t) = (Vec::new(), table(&headings, &["SNAPID"]));
+        let mut nodes = Vec::new();
+        let mut t = table(&headings, &["SNAPID"]);
         for (id, snap) in header.snaps.iter().filter(|(_, s)| all || s.info.namespace.kind == snap_ns::USER) {
             let is_protected = snap.protection != protection::UNPROTECTED;
             let time = if snap.info.timestamp == types::Utime::ZERO {
@@ -79,8 +82,8 @@ async fn kind(image: &LocalImage, namespace: &SnapNamespace) -> Result<(Fields, 
             let pool = Pool { id: PoolId(of.pool), ..image.pool().clone() };
             let name = group::name_of(&pool, &of.group).await?;
             let snap = group::snaps(&pool, &of.group).await?.into_iter().find(|s| s.id == of.snap);
-            let (pool, snap) =
-                (pool_name(&pool.rados, pool.id).unwrap_or_default(), snap.map_or(of.snap, |s| s.name));
+            let pool = pool_name(&pool.rados, pool.id).unwrap_or_default();
+            let snap = snap.map_or(of.snap, |s| s.name);
             let text = format!("group ({pool}/{name}@{snap})");
             let fields = Fields::new().with("type", "group").with("pool", pool).with("group", name);
             (fields.with("group snap", snap), text)
@@ -100,7 +103,8 @@ async fn kind(image: &LocalImage, namespace: &SnapNamespace) -> Result<(Fields, 
 pub async fn create(call: &Call) -> Done {
     let args = &call.args;
     let (names, snap) = named_snap(call, Strict::Snap)?;
-    let (skip, ignore) = (args.is("skip-quiesce"), args.is("ignore-quiesce-error"));
+    let skip = args.is("skip-quiesce");
+    let ignore = args.is("ignore-quiesce-error");
     if skip && ignore {
         return Err(Fail::wrong("ignore-quiesce-error cannot be used together with skip-quiesce"));
     }

@@ -48,7 +48,8 @@ pub async fn mv(call: &Call) -> Done {
     let pool = call.pool(&names).await?;
     let delay = match call.args.text("expires-at") {
         Some(text) if text != "now" => {
-            let (at, now) = (time(text)?, u64::from(pool.rados.now().sec));
+            let at = time(text)?;
+            let now = u64::from(pool.rados.now().sec);
             let left = at.checked_sub(now);
             left.ok_or_else(|| Fail::wrong("cannot use a date in the past as an expiration date"))?
         }
@@ -60,7 +61,8 @@ pub async fn mv(call: &Call) -> Done {
 
 /// `rbd trash list`
 pub async fn list(call: &Call) -> Done {
-    let (args, failed) = (&call.args, "rbd: trash list");
+    let args = &call.args;
+    let failed = "rbd: trash list";
     let names = Names::read_pool(args, &mut 0)?;
     let form = Form::read(args)?;
     let pool = call.pool(&names).await?;
@@ -72,8 +74,8 @@ pub async fn list(call: &Call) -> Done {
         let plain = || entries.iter().map(|(id, e)| format!("{id} {}\n", e.name)).collect();
         return form.show("trash", Node::array("image", nodes), plain);
     }
-    let (mut nodes, mut t) =
-        (Vec::new(), table(&["ID", "NAME", "SOURCE", "DELETED_AT", "STATUS", "PARENT"], &[]));
+    let mut nodes = Vec::new();
+    let mut t = table(&["ID", "NAME", "SOURCE", "DELETED_AT", "STATUS", "PARENT"], &[]);
     for (id, e) in &entries {
         let how = Open { read_only: true, ..Open::default() };
         let parent = match LocalImage::open_id(&pool, id, &how).await {
@@ -85,7 +87,8 @@ pub async fn list(call: &Call) -> Done {
             }
         };
         let source = SOURCES.get(usize::from(e.source)).unwrap_or(&"UNKNOWN");
-        let (deleted, status) = (e.deletion_time.ctime(), status(e, pool.rados.now()));
+        let deleted = e.deletion_time.ctime();
+        let status = status(e, pool.rados.now());
         let fields = Fields::new()
             .with("id", id.as_str())
             .with("name", e.name.as_str())

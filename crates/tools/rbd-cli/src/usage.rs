@@ -21,7 +21,8 @@ struct Report<'a> {
 
 /// `rbd disk-usage`
 pub async fn disk_usage(call: &Call) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let names = Names::default().read_over(args, IMAGE, &mut arg_index, Strict::No)?;
     let names = names.checked(IMAGE, Snap::Maybe, Strict::No)?;
     if names.image.is_empty() && args.is("from-snap") {
@@ -56,7 +57,8 @@ impl Report<'_> {
         if !header.has(feature::FAST_DIFF) {
             aside(&format!("warning: fast-diff map is not enabled for {name}. operation may be slow."));
         }
-        let (mut last, mut merged) = (args.text("from-snap").map(str::to_owned), 0);
+        let mut last = args.text("from-snap").map(str::to_owned);
+        let mut merged = 0;
         let mut begun = last.is_none();
         for snap in [last.as_deref(), Some(until).filter(|u| !u.is_empty())].into_iter().flatten() {
             let found = header.user_snap(snap);
@@ -103,7 +105,8 @@ impl Report<'_> {
             let snap = header.snap(at).map(|s| format!("@{}", s.info.name)).unwrap_or_default();
             aside(&format!("warning: fast-diff map is invalid for {name}{snap}. operation may be slow."));
         }
-        let (mut used, whole) = (0, !self.call.args.is("exact"));
+        let mut used = 0;
+        let whole = !self.call.args.is("exact");
         let count = |c: Changed| {
             used += if c.exists { c.length } else { 0 };
             Ok(())
@@ -136,7 +139,8 @@ impl Report<'_> {
     }
 
     fn show(mut self, form: Form, whole_pool: bool) -> Done {
-        let (provisioned, used) = (self.provisioned, self.used);
+        let provisioned = self.provisioned;
+        let used = self.used;
         if self.table.len() > 1 {
             self.table.row(["<TOTAL>".to_owned(), byte_u(provisioned), byte_u(used)]);
         }
@@ -159,7 +163,8 @@ pub async fn diff(call: &Call) -> Done {
             all.push(c);
             Ok(())
         };
-        let (from, whole) = (args.text("from-snap"), args.is("whole-object"));
+        let from = args.text("from-snap");
+        let whole = args.is("whole-object");
         if image.size() > 0 {
             image.diff(from, 0, image.size(), true, whole, tell).await.tried("rbd: diff error")?;
         }

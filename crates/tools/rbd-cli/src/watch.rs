@@ -15,7 +15,8 @@ use types::Errno;
 pub async fn watch(call: &Call) -> Done {
     let names = named(call)?;
     call.with_image(&names, true, async |image| {
-        let (pool, header) = (image.pool(), rbd::names::header(image.id()));
+        let pool = image.pool();
+        let header = rbd::names::header(image.id());
         let watched = pool.watch(header.clone(), Duration::ZERO).await.tried("rbd: watch failed")?;
         say("press enter to exit...")?;
         // (On another thread, or nothing would be heard.)

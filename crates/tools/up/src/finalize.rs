@@ -50,7 +50,8 @@ pub fn finalize(args: FinalizeArgs) -> anyhow::Result<()> {
 async fn run(args: FinalizeArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
     let cloud = Settings::load(&layout)?;
-    let (mut mon, mut api) = (None, None);
+    let mut mon = None;
+    let mut api = None;
     // A cluster that is not the folder's own is its operator's to finalize.
     if cloud.as_ref().is_none_or(|c| c.ceph_conf.is_none()) {
         let runs =

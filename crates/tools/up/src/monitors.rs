@@ -21,7 +21,8 @@ pub async fn connect(layout: &Layout, conf: &Path) -> anyhow::Result<Commander> 
     let name = AuthName::parse("client.admin").context("entity")?;
     let config = config(conf)?;
     loop {
-        let (mons, key) = (monc::conf::monitors(&config)?, monc::conf::load_key(&config, &name)?);
+        let mons = monc::conf::monitors(&config)?;
+        let key = monc::conf::load_key(&config, &name)?;
         let env = std::rc::Rc::new(runtime::System);
         match Commander::connect(mons, name.clone(), key, env, Duration::from_millis(500)).await {
             Ok(c) => return Ok(c),

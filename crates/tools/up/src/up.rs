@@ -112,7 +112,8 @@ impl UpArgs {
 
     /// Refuses what a cluster that exists already cannot become.
     fn check_against(&self, layout: &Layout) -> anyhow::Result<()> {
-        let (mons, osds) = (layout.ids("mon").len(), layout.ids("osd").len());
+        let mons = layout.ids("mon").len();
+        let osds = layout.ids("osd").len();
         if let Some(n) = self.mons {
             ensure!(n == mons, "--mons {n}: the cluster has {mons} already, and `up` does not change that");
         }
@@ -157,7 +158,8 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     let mut mons = Vec::new();
     let first = args.port.map_or_else(|| free_ports(2 * args.new_mons() as u16), Ok)?;
     for n in 0..args.new_mons() {
-        let (v2, v1) = (first + 2 * n as u16, first + 2 * n as u16 + 1);
+        let v2 = first + 2 * n as u16;
+        let v1 = first + 2 * n as u16 + 1;
         for port in [v2, v1] {
             TcpListener::bind(("127.0.0.1", port)).with_context(|| format!("port {port} cannot be used"))?;
         }
@@ -183,7 +185,8 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
         let data = layout.data("mon", name);
         fs::create_dir_all(&data)?;
         write_secret(&data.join("keyring"), &mon)?;
-        let (map, keys) = (layout.monmap(), layout.mon_keyring());
+        let map = layout.monmap();
+        let keys = layout.mon_keyring();
         let args: [&OsStr; 4] = ["--monmap".as_ref(), map.as_ref(), "--keyring".as_ref(), keys.as_ref()];
         process::mkfs(layout, "mon", name, &args)?;
     }

@@ -59,7 +59,8 @@ pub async fn create(layout: &Layout, mon: &Commander) -> anyhow::Result<()> {
 /// its predecessor counts, too: those may be gone for good.
 pub async fn wait_active(layout: &Layout, progress: &Progress, mon: &Commander) -> anyhow::Result<()> {
     const SETTLED: [&str; 4] = ["up:active", "up:standby", "up:standby-replay", "up:reconnect"];
-    let (ids, deadline) = (layout.ids("mds"), Instant::now() + TIMEOUT);
+    let ids = layout.ids("mds");
+    let deadline = Instant::now() + TIMEOUT;
     if ids.is_empty() {
         return Ok(());
     }

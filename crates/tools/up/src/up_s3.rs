@@ -67,7 +67,8 @@ async fn create(layout: &Layout, cluster: &s3::Cluster) -> anyhow::Result<()> {
 
 /// Starts the gateway unless it runs, lets a cloud's users in, and gives its URL.
 pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> anyhow::Result<String> {
-    let (home, cluster) = (layout.home(S3), s3::Cluster::of(&layout.conf()));
+    let home = layout.home(S3);
+    let cluster = s3::Cluster::of(&layout.conf());
     fs::create_dir_all(&home)?;
     if !rc(layout).exists() {
         create(layout, &cluster).await?;
@@ -90,8 +91,8 @@ pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> any
         command.arg("--keyring").arg(home.join("keyring")).arg("--access-log").arg(layout.log("s3-access"));
         process::start_service(layout, progress, S3, command)?;
     }
-    let (client, deadline) =
-        (http::Client::new(url, TIMEOUT).context("s3rc names no port")?, Instant::now() + TIMEOUT);
+    let client = http::Client::new(url, TIMEOUT).context("s3rc names no port")?;
+    let deadline = Instant::now() + TIMEOUT;
     while client.request("HEAD", "/", &[], Vec::new().into()).await.is_err() {
         ensure!(!process::gone(layout, S3), "the S3 gateway died:\n{}", process::log_tail(layout, S3));
         ensure!(Instant::now() < deadline, "the S3 gateway does not answer after {TIMEOUT:?}");

@@ -31,7 +31,8 @@ pub async fn start(
     has_cloud: bool,
     servers: &[(&str, Option<&str>)],
 ) -> anyhow::Result<()> {
-    let (home, cluster) = (layout.home(STEWARD), ClusterArgs::of(&layout.conf()).connect().await?);
+    let home = layout.home(STEWARD);
+    let cluster = ClusterArgs::of(&layout.conf()).connect().await?;
     // The administrator's password may be another by now.
     if has_cloud && let Err(e) = join_cloud(layout, &cluster).await {
         say::aside(&format!("the steward's link to the cloud is as it was: {e:#}"));

@@ -72,7 +72,8 @@ async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> 
     logging.set("log_file", "")?;
     let mut service = Service::start(&logging.config(), log_file.as_deref(), pid_file.as_deref())?;
     DirBuilder::new().recursive(true).mode(0o700).create(&dir).with_context(|| dir.display().to_string())?;
-    let (acceptor, has_tls) = (tls::Acceptor::default(), !listen.ip().is_loopback());
+    let acceptor = tls::Acceptor::default();
+    let has_tls = !listen.ip().is_loopback();
     if has_tls {
         certificate::refresh(&acceptor, &dir, listen.ip())?;
     }
@@ -91,7 +92,8 @@ async fn run(Args { dir, conf, listen, end_with, log_file, pid_file }: Args) -> 
     tracing::info!("the web page is at {url}");
 
     let day = Duration::from_secs(tls::authority::RENEW_AFTER.unsigned_abs());
-    let (mut renewal, mut tick) = (interval_at(Instant::now() + day, day), interval(TICK));
+    let mut renewal = interval_at(Instant::now() + day, day);
+    let mut tick = interval(TICK);
     loop {
         tokio::select! {
             () = service.stopped() => return Ok(()),

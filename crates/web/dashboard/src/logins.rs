@@ -92,7 +92,8 @@ impl Logins {
 
     /// An error is for the form.
     pub async fn log_in(&self, name: &str, key: &str) -> Result<Rc<User>, String> {
-        let (id, key) = (name.trim().strip_prefix("client.").unwrap_or(name.trim()), key.trim());
+        let id = name.trim().strip_prefix("client.").unwrap_or(name.trim());
+        let key = key.trim();
         let is_base64 = |c: char| c.is_ascii_alphanumeric() || "+/=".contains(c);
         // Without a key the client would look for one in this machine's keyrings.
         if id.is_empty() || id.len() > 255 || key.is_empty() || !key.chars().all(is_base64) {

@@ -45,7 +45,8 @@ impl StorageSite {
     fn begin(&self, user: Rc<User>) -> String {
         let mut random = [0; 32];
         System::random(&mut random);
-        let (session, mut all) = (URL_SAFE_NO_PAD.encode(random), self.sessions.borrow_mut());
+        let session = URL_SAFE_NO_PAD.encode(random);
+        let mut all = self.sessions.borrow_mut();
         let own =
             all.iter().filter(|(_, (_, of))| of.name == user.name).map(|(key, (since, _))| (*since, *key));
         if let Some((_, oldest)) = own.clone().min().filter(|_| own.count() >= USER_SESSIONS_MAX) {
@@ -77,7 +78,8 @@ pub struct Shared(pub Rc<StorageSite>);
 
 impl Site for Shared {
     async fn handle(&self, visit: &mut Visit) -> Result<Response, Fault> {
-        let (site, path) = (&self.0, visit.path());
+        let site = &self.0;
+        let path = visit.path();
         if visit.request.path == LOGIN {
             return Ok(site.login(visit).await);
         }

@@ -70,7 +70,8 @@ mod tests {
 
     #[tokio::test]
     async fn viewers_share_one_request_and_its_result() {
-        let (cache, requests) = (Rc::new(Cache::default()), Rc::new(Cell::new(0)));
+        let cache = Rc::new(Cache::default());
+        let requests = Rc::new(Cell::new(0));
         let get = |max_age| {
             let requests = requests.clone();
             cache.get(max_age, async move { Ok(requests.replace(requests.get() + 1)) })

@@ -39,7 +39,8 @@ pub struct Footprint {
 
 /// The objects that hold the `wanted` bytes of an image, and the bytes that none of them holds.
 fn cover(wanted: &IntervalSet, object_bytes: u64, exists: impl Fn(u64) -> bool) -> (Vec<u64>, IntervalSet) {
-    let (mut objects, mut holes) = (Vec::new(), IntervalSet::new());
+    let mut objects = Vec::new();
+    let mut holes = IntervalSet::new();
     for (start, length) in wanted.iter() {
         let end = start + length;
         for object in start / object_bytes..end.div_ceil(object_bytes) {
@@ -81,11 +82,14 @@ impl Footprint {
     }
 
     async fn read_chain<R: Rados + Clone>(mut pool: Pool<R>, image: &str) -> Result<Footprint, Errno> {
-        let (mut id, mut snap) = (directory::id_of(&pool, image).await?, SnapId::HEAD);
-        let (mut footprint, mut wanted) = (Footprint { layers: Vec::new() }, IntervalSet::new());
+        let mut id = directory::id_of(&pool, image).await?;
+        let mut snap = SnapId::HEAD;
+        let mut footprint = Footprint { layers: Vec::new() };
+        let mut wanted = IntervalSet::new();
         while footprint.layers.len() < LAYERS_MAX {
             let header = Header::load(&pool, &id, true).await?;
-            let (layout, bytes) = (&header.layout, header.size_at(snap)?);
+            let layout = &header.layout;
+            let bytes = header.size_at(snap)?;
             let name = if snap == SnapId::HEAD {
                 wanted.insert_range(0, bytes);
                 image.to_owned()
@@ -100,7 +104,8 @@ impl Footprint {
             let is_mapped = layout.is_simple() && layout.objects(bytes) <= OBJECTS_MAX;
             let bits = if is_mapped { object_map(&pool, &id, &header, snap).await } else { None };
 
-            let (map, mut pgs) = (pool.rados.map(), PgSet::default());
+            let map = pool.rados.map();
+            let mut pgs = PgSet::default();
             let at = |id| ObjectLocator { nspace: pool.nspace.clone(), ..ObjectLocator::pool(id) };
             let data_pool = header.data_pool.unwrap_or(pool.id);
             let mut objects = None;

@@ -167,7 +167,8 @@ impl Scan<'_> {
         let all = self.impact.footprints.borrow();
         let mut touched = Vec::new();
         for server in self.servers.iter().flat_map(|servers| servers.iter()) {
-            let (mut disks, mut condition) = (Vec::new(), None);
+            let mut disks = Vec::new();
+            let mut condition = None;
             for disk in &server.disks {
                 match all.get(disk) {
                     Some((_, Ok(footprint))) => {

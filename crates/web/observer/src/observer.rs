@@ -168,7 +168,8 @@ impl Observer {
 
     /// All PGs.
     pub async fn pgs(&self) -> Shared<PgTable> {
-        let (map, ceph) = (OsdMap::clone(&*self.map().await?), self.ceph.clone());
+        let map = OsdMap::clone(&*self.map().await?);
+        let ceph = self.ceph.clone();
         let count: u64 = map.pools.values().map(|pool| u64::from(pool.pg_num)).sum();
         let fetch = async move {
             let dump: PgDump =
@@ -193,7 +194,9 @@ impl Observer {
             all.retain(|(osd, at), _| map.is_down(*osd) && down_at(*osd) == *at);
             all.entry((osd, down_at(osd))).or_default().clone()
         };
-        let (ceph, last_up, now) = (self.ceph.clone(), down_at(osd).0.checked_sub(1), OsdMap::clone(&map));
+        let ceph = self.ceph.clone();
+        let last_up = down_at(osd).0.checked_sub(1);
+        let now = OsdMap::clone(&map);
         let fetch = async move {
             let map = match fetch_map(ceph, last_up).await {
                 Err(Error::Failed(_)) => now,

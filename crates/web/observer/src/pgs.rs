@@ -25,7 +25,8 @@ impl Bits {
         self.words[at / 64] & 1 << (at % 64) != 0
     }
     fn insert(&mut self, seed: u32) -> bool {
-        let (at, is_new) = (self.fold(seed), !self.contains(seed));
+        let at = self.fold(seed);
+        let is_new = !self.contains(seed);
         self.words[at / 64] |= 1 << (at % 64);
         is_new
     }

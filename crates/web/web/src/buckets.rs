@@ -54,7 +54,8 @@ impl Buckets<'_> {
 
     async fn list(&self, path: &str) -> Result<Vec<Value>, Fault> {
         let Reply { answer, file } = self.call("GET", path, None).await?;
-        let (mut body, mut pieces) = (answer.body.to_vec(), file.map(|file| file.pieces));
+        let mut body = answer.body.to_vec();
+        let mut pieces = file.map(|file| file.pieces);
         while let Some(from) = &mut pieces
             && let Some(piece) = from.recv().await
         {
@@ -92,7 +93,8 @@ impl Buckets<'_> {
 
     async fn buckets(&self, visit: &Visit) -> Outcome {
         let rows = self.list("?format=json").await?.into_iter().map(|bucket| {
-            let (name, created) = (bucket.text("name"), Cell::time(bucket.text("last_modified")));
+            let name = bucket.text("name");
+            let created = Cell::time(bucket.text("last_modified"));
             let cells = [
                 Cell::link(name, self.url(name)),
                 Cell::number(bucket.number("count")),
@@ -131,7 +133,8 @@ impl Buckets<'_> {
             escape(&prefix),
             escape(&marker)
         );
-        let (entries, url) = (self.list(&format!("/{}?{query}", escape(bucket))).await?, self.url(bucket));
+        let entries = self.list(&format!("/{}?{query}", escape(bucket))).await?;
+        let url = self.url(bucket);
         let key = |entry: &Value| [entry.text("subdir"), entry.text("name")].concat();
         let rows = entries.iter().take(PAGE_ROWS).map(|entry| {
             let key = key(entry);
@@ -150,7 +153,8 @@ impl Buckets<'_> {
             .action(Action::link("Delete", format!("{url}/delete?key={}", escape(&key))).danger())
         });
         let next = entries.get(PAGE_ROWS).map(|_| key(&entries[PAGE_ROWS - 1]));
-        let (first, current) = ((!marker.is_empty()).then(String::new), folder(&prefix));
+        let first = (!marker.is_empty()).then(String::new);
+        let current = folder(&prefix);
         let page = match current.strip_suffix('/') {
             Some(name) => Page::new(current).under(bucket, self.folder_url(bucket, name)),
             None => Page::new(bucket).under("Buckets", self.root),
@@ -172,7 +176,8 @@ impl Buckets<'_> {
             Field::file("file", "File"),
             Field::text("key", "Name").hint("An object of this name is replaced. Slashes make folders."),
         ];
-        let (form, file) = (Form::new(visit, "Upload", fields).cancel(self.url(bucket)), &mut visit.file);
+        let form = Form::new(visit, "Upload", fields).cancel(self.url(bucket));
+        let file = &mut visit.file;
         *file = file.take().map(|body| body.draining(REFUSED_UPLOAD));
         submit(Page::new("Upload").under(bucket, self.url(bucket)), form, async |form| {
             let key = form.get("key");

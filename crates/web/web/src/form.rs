@@ -146,8 +146,9 @@ impl Form {
             }
             field
         };
-        let (csrf, submit, fields) =
-            (visit.csrf.clone(), submit.into(), fields.into_iter().map(fill).collect());
+        let csrf = visit.csrf.clone();
+        let submit = submit.into();
+        let fields = fields.into_iter().map(fill).collect();
         let (cancel, question, subjects, error) = Default::default();
         let is_login = visit.request.path == LOGIN;
         Form {

@@ -165,7 +165,8 @@ impl<S: Site> Frame<S> {
             return answer.into();
         }
         let secure = if visit.request.host.starts_with("https:") { "; Secure" } else { "" };
-        let (name, value) = (self.cookie_name(&visit.request), URL_SAFE_NO_PAD.encode(cookie));
+        let name = self.cookie_name(&visit.request);
+        let value = URL_SAFE_NO_PAD.encode(cookie);
         answer
             .with("set-cookie", format!("{name}={value}; Path={ROOT}; HttpOnly; SameSite=Lax{secure}"))
             .into()
@@ -202,7 +203,8 @@ impl<S: Site> Frame<S> {
     /// Each rendering checks the session and the rights anew, as a reload would.
     async fn follow(&self, mut visit: Visit, to: &mpsc::Sender<Bytes>) -> Option<()> {
         let send = async |text: String| to.send(text.into()).await.ok();
-        let (mut permit, mut shown) = (None, String::new());
+        let mut permit = None;
+        let mut shown = String::new();
         loop {
             visit.chrome = Chrome::default();
             let rendering = async {

@@ -82,7 +82,9 @@ pub struct Table {
 impl Table {
     /// All of a few rows. `name` is a plural, such as `servers`.
     pub fn new(name: &'static str, columns: &[Column], rows: impl IntoIterator<Item = Row>) -> Table {
-        let (columns, rows, empty) = (columns.to_vec(), rows.into_iter().collect(), format!("No {name}."));
+        let columns = columns.to_vec();
+        let rows = rows.into_iter().collect();
+        let empty = format!("No {name}.");
         Table { name, columns, rows, query: None, previous: None, next: None, bulk: Vec::new(), empty }
     }
     /// The rows are the page that `query` asks for, between the pages with these markers.

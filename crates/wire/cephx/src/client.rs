@@ -174,7 +174,8 @@ impl TicketStore {
                 d.blob()?
             };
             let validity = Duration::from_nanos(a.validity.as_nanos());
-            let (mut expires, mut renew_after) = (Utime::ZERO, Utime::ZERO);
+            let mut expires = Utime::ZERO;
+            let mut renew_after = Utime::ZERO;
             if !a.validity.is_zero() {
                 expires = now + validity;
                 renew_after = now + validity.mul_f64(0.75);

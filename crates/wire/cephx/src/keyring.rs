@@ -60,7 +60,8 @@ impl Keyring {
     /// From text. As in stock, a section `[global]` is skipped.
     pub fn parse(text: &str) -> Result<Keyring, KeyringError> {
         let mut ring = Keyring::default();
-        let (mut current, mut in_global) = (None, false);
+        let mut current = None;
+        let mut in_global = false;
         // The last of equal fields counts, so an earlier one may be malformed.
         let mut fields = BTreeMap::new();
         for (line, statement) in conf::statements(text)? {

@@ -88,7 +88,8 @@ impl Decode for EntityAuth {
         if v >= 2 {
             let _auid = d.u64()?;
         }
-        let (key, caps) = (d.get()?, d.get()?);
+        let key = d.get()?;
+        let caps = d.get()?;
         let pending_key = if v >= 3 { d.get()? } else { CryptoKey::default() };
         // A key without a secret is no key, whatever else it says.
         let pending_key = if pending_key.is_empty() { CryptoKey::default() } else { pending_key };

@@ -374,7 +374,8 @@ impl World {
 #[test]
 fn all_tickets_outlast_a_clock_that_is_set_ahead_and_back() {
     let w = world(AuthConfig::default(), KeyType::Aes);
-    let (osd_before, client_before) = (w.osd(), w.client());
+    let osd_before = w.osd();
+    let client_before = w.client();
     w.set_clock_ahead();
     let client_ahead = w.client();
     w.env.set_back(JUMP);
@@ -386,11 +387,13 @@ fn all_tickets_outlast_a_clock_that_is_set_ahead_and_back() {
 #[test]
 fn whoever_has_missed_rotations_finds_out_by_a_refusal() {
     let w = world(AuthConfig::default(), KeyType::Aes);
-    let (old_osd, old_client) = (w.osd(), w.client());
+    let old_osd = w.osd();
+    let old_client = w.client();
     // Only the first overdue rotation is put off.
     (0..3).for_each(|_| w.set_clock_ahead());
     w.env.set_back(3 * JUMP);
-    let (now, new_osd) = (w.env.now(), w.osd());
+    let now = w.env.now();
+    let new_osd = w.osd();
 
     assert!(!old_osd.borrow().need_rotating(now));
     assert!(!w.reaches(&w.client(), &old_osd));

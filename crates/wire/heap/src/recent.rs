@@ -130,7 +130,8 @@ mod tests {
     #[test]
     fn each_class_has_one_size_which_is_one_of_mimallocs() {
         for bytes in 1..=BYTES_MAX {
-            let ((number, size), before) = (class_of(bytes), class_of(bytes - 1));
+            let (number, size) = class_of(bytes);
+            let before = class_of(bytes - 1);
             assert_eq!(size, mi_good_size(bytes.next_multiple_of(ALIGN)), "{bytes}");
             assert_eq!(number, before.0 + usize::from(size != before.1), "{bytes}");
         }
@@ -152,7 +153,8 @@ mod tests {
             keep_recent_blocks();
             let mut rng = rng::Rng::new(seed);
             for _ in 0..10_000 {
-                let (i, most) = (rng.below(all.len() as u64) as usize, 16 << rng.below(11));
+                let i = rng.below(all.len() as u64) as usize;
+                let most = 16 << rng.below(11);
                 assert!(all[i] == vec![i as u8; all[i].len()]);
                 all[i].resize(rng.below(most) as usize, i as u8);
                 all[i].shrink_to_fit();

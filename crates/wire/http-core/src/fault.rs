@@ -127,7 +127,8 @@ fn escaped(text: &str) -> String {
 impl Form {
     /// The answer. `login` is where a client logs in, for those that should.
     pub fn answer(self, fault: &Fault, request: &Request, login: &str) -> Answer {
-        let (status, title) = (fault.status, title(fault.status));
+        let status = fault.status;
+        let title = title(fault.status);
         let identity = || json!({"error": {"code": status, "message": fault.message, "title": title}});
         let mut answer = match self {
             Form::Image => self.image(fault, request),
@@ -176,7 +177,8 @@ impl Form {
     }
 
     fn image(self, fault: &Fault, request: &Request) -> Answer {
-        let (code, message) = (format!("{} {}", fault.status, title(fault.status)), &fault.message);
+        let code = format!("{} {}", fault.status, title(fault.status));
+        let message = &fault.message;
         let accept = request.header("accept").unwrap_or_default();
         if accept.contains("application/json") {
             let message = format!("{message}<br /><br />");

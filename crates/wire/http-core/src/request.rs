@@ -173,12 +173,15 @@ impl Decode for Request {
         let method: String = d.get()?;
         let method =
             Method::parse(&method).ok_or(DencError::Invalid { what: "method of a request", value: 0 })?;
-        let (path, query) = (d.get()?, d.get()?);
+        let path = d.get()?;
+        let query = d.get()?;
         let mut headers = Vec::new();
         for _ in 0..d.count("headers of a request", 8)? {
             headers.push((d.get()?, d.get()?));
         }
-        let (body, host, port_of) = (d.get()?, d.get()?, d.get()?);
+        let body = d.get()?;
+        let host = d.get()?;
+        let port_of = d.get()?;
         Ok(Request { id, random, method, path, query, headers, body, host, port_of })
     }
 }

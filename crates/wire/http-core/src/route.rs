@@ -40,7 +40,8 @@ fn parts(path: &str) -> impl Iterator<Item = &str> {
 }
 
 fn matches(pattern: &'static str, path: &str) -> Option<Params> {
-    let (mut pattern_parts, mut there) = (parts(pattern), parts(path));
+    let mut pattern_parts = parts(pattern);
+    let mut there = parts(path);
     let mut params = Params::default();
     loop {
         match (pattern_parts.next(), there.next()) {

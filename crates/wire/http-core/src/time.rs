@@ -56,13 +56,17 @@ impl<'a> Cursor<'a> {
     }
     /// Days since 1970.
     fn date(&mut self) -> Option<i64> {
-        let (year, month, day) = (self.number(4..=4)?, self.part('-', 1)?, self.part('-', 1)?);
+        let year = self.number(4..=4)?;
+        let month = self.part('-', 1)?;
+        let day = self.part('-', 1)?;
         let next_month = if month == 12 { days(year + 1, 1, 1) } else { days(year, month + 1, 1) };
         Some(days(year, month, day)).filter(|at| (1..=12).contains(&month) && day >= 1 && *at < next_month)
     }
     /// Seconds since midnight UTC, and nanoseconds.
     fn time_of_day(&mut self) -> Option<(i64, u32)> {
-        let (hour, minute, second) = (self.number(1..=2)?, self.part(':', 0)?, self.part(':', 0)?);
+        let hour = self.number(1..=2)?;
+        let minute = self.part(':', 0)?;
+        let second = self.part(':', 0)?;
         let nanos = match self.skip(&['.', ',']) {
             true => {
                 format!("{:0<9.9}", Some(self.digits(usize::MAX)).filter(|d| !d.is_empty())?).parse().ok()?
@@ -79,7 +83,8 @@ impl<'a> Cursor<'a> {
             self.skip(&['Z']);
             return Some(0);
         }
-        let (hours, minutes) = (self.number(2..=2)?, self.part(':', 0)?);
+        let hours = self.number(2..=2)?;
+        let minutes = self.part(':', 0)?;
         (hours < 24 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
     }
 }

@@ -128,7 +128,8 @@ async fn serve(api: Rc<Api>, head: Parts, body: Body, peer: Peer) -> Reply {
     if is_agents {
         peer.park();
     }
-    let (id, global) = (request.id.clone(), request.header(REQUEST_ID).unwrap_or("-").to_owned());
+    let id = request.id.clone();
+    let global = request.header(REQUEST_ID).unwrap_or("-").to_owned();
     let has_file = file.is_some();
     let reply = (api.handler)(request, file);
     let mut reply = match has_file {
@@ -137,7 +138,8 @@ async fn serve(api: Rc<Api>, head: Parts, body: Body, peer: Peer) -> Reply {
             refuse(&Fault::busy("The cloud is busy, or has no majority. Ask again later."))
         }),
     };
-    let (us, status) = (began.elapsed().as_micros(), reply.answer.status);
+    let us = began.elapsed().as_micros();
+    let status = reply.answer.status;
     tracing::debug!("{id} ({global}) {} {}: {status} after {us} us", head.method, head.uri.path());
     reply.answer.headers.push((REQUEST_ID.to_owned(), id));
     if is_agents && status >= 400 {

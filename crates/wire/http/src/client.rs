@@ -66,7 +66,8 @@ impl Client {
         let rest = url.strip_prefix("http://")?.trim_end_matches('/');
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
-        let (authority, base) = (authority.to_owned(), base.to_owned());
+        let authority = authority.to_owned();
+        let base = base.to_owned();
         let host = authority.clone();
         Some(Client {
             authority,

@@ -150,7 +150,9 @@ impl Server {
     ) -> std::io::Result<Server> {
         // As long a queue as the kernel allows: all agents of a cloud may connect at once.
         SockRef::from(&listener).listen(i32::MAX)?;
-        let (addr, tls, is_draining) = (listener.local_addr()?, tls.clone(), watch::Sender::new(false));
+        let addr = listener.local_addr()?;
+        let tls = tls.clone();
+        let is_draining = watch::Sender::new(false);
         let [clients, parked] =
             [limits.connections, limits.parked_connections].map(Semaphore::new).map(Arc::new);
         let context = Rc::new(ServerContext { limits, addr, responder, tls, clients, parked, is_draining });
@@ -259,15 +261,18 @@ async fn connection(
     let Ok(Ok(mut accepted)) = timeout(head_time, context.tls.accept(tcp, permit.clone())).await else {
         return;
     };
-    let (context, is_tls) = (&*context, accepted.is_tls);
+    let context = &*context;
+    let is_tls = accepted.is_tls;
     let peer =
         &Peer { client, server: context.addr, is_tls, permit, parked: context.parked.clone(), activity };
-    let (has_request, unread) = (&watch::Sender::new(false), &Unread::default());
+    let has_request = &watch::Sender::new(false);
+    let unread = &Unread::default();
     let service = service_fn(|r: hyper::Request<Incoming>| async move {
         has_request.send_replace(true);
         peer.activity.set_serving();
         unread.set(!r.body().is_end_stream());
-        let (is_refused, (head, body)) = (!is_tls && context.tls.refuses_plain(), r.into_parts());
+        let is_refused = !is_tls && context.tls.refuses_plain();
+        let (head, body) = r.into_parts();
         let body = Body::new(body, context.limits.body_time, unread.clone());
         let mut response = response(match is_refused {
             true => (context.limits.plain_refusal)().into(),

@@ -248,7 +248,8 @@ fn a_file_has_no_bound_and_is_never_held_whole() {
 
 fn with_certificate() -> (Acceptor, Fingerprint) {
     let now = tls::now();
-    let (tls, cas) = (Acceptor::default(), authority::create(now).unwrap());
+    let tls = Acceptor::default();
+    let cas = authority::create(now).unwrap();
     tls.serve(&authority::issue(&cas.api, &[INTERNAL_NAME.into()], now).unwrap(), None).unwrap();
     (tls, cas.fingerprint)
 }
@@ -261,7 +262,8 @@ fn client(server: &Server) -> Client {
 fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too() {
     let (tls, ca) = with_certificate();
     run_with(Limits::default(), &tls, async |server| {
-        let (plain, secure) = (client(&server), client(&server).pinned(ca.clone().into()));
+        let plain = client(&server);
+        let secure = client(&server).pinned(ca.clone().into());
         for (client, scheme, offer) in [(&plain, "http", Some(ca.to_string())), (&secure, "https", None)] {
             let answer = client.request("GET", "/", &[], Bytes::new()).await.unwrap();
             let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
@@ -351,7 +353,8 @@ async fn send_then_read(mut stream: &mut dyn Stream, start: &str, length: usize)
 async fn flood(mut stream: Box<dyn Stream>, start: &str, chunk_bytes: usize, pause: Duration) -> usize {
     let head = format!("{start} HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
-    let (chunk, mut sent) = (format!("{chunk_bytes:x}\r\n{}\r\n", "x".repeat(chunk_bytes)), 0);
+    let chunk = format!("{chunk_bytes:x}\r\n{}\r\n", "x".repeat(chunk_bytes));
+    let mut sent = 0;
     let sending = async {
         while stream.write_all(chunk.as_bytes()).await.is_ok() {
             sent += chunk_bytes;

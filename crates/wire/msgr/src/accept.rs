@@ -138,7 +138,9 @@ impl Endpoint {
     fn open(&mut self, now: Utime, t: TransportId, sid: SessionId, i: Ident) -> Result<(), MsgrError> {
         let cookie = self.cookie();
         let global_seq = self.next_global_seq(0);
-        let (addrs, gid, supported) = (self.my_addrs.clone(), self.cfg.name.num, self.cfg.features_supported);
+        let addrs = self.my_addrs.clone();
+        let gid = self.cfg.name.num;
+        let supported = self.cfg.features_supported;
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         let policy = s.policy;
         s.discard_requeued_up_to(0);
@@ -222,7 +224,8 @@ impl Endpoint {
         // MSG_ADDR2 is a v2 matter; v1 peers may lack it.
         let missing = required & !features::MSG_ADDR2 & !c.features;
         let supported = self.cfg.features_supported;
-        let (name_type, needs_authorizer) = (self.cfg.name.kind, self.cfg.require_authorizer);
+        let name_type = self.cfg.name.kind;
+        let needs_authorizer = self.cfg.require_authorizer;
         let global_seq = self.next_global_seq(0);
         let Some(tr) = self.transports.get_mut(&t) else { return Ok(()) };
         let Proto::V1(v) = &mut tr.proto else { return Ok(()) };

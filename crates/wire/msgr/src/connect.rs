@@ -25,7 +25,8 @@ impl Endpoint {
         s.global_seq = global_seq;
         s.next_attempt = None;
         s.transport = Some(t);
-        let (addr, sock) = (s.target, s.target.sock);
+        let addr = s.target;
+        let sock = s.target.sock;
         self.add_transport(now, t, Proto::Opening, Some(sid), OutBuf::default(), sock);
         if sock.is_none_or(|a| a.port() == 0) {
             return self.fault(now, t, MsgrError::NoAddress);
@@ -46,8 +47,9 @@ impl Endpoint {
         let Some(sid) = self.transports.get(&t).map(|tr| tr.session) else { return };
         self.close_transport(t, why.clone());
         let Some(sid) = sid else { return };
-        let (keep, backoff_min, backoff_max) =
-            (self.cfg.session_keep, self.cfg.backoff_min, self.cfg.backoff_max);
+        let keep = self.cfg.session_keep;
+        let backoff_min = self.cfg.backoff_min;
+        let backoff_max = self.cfg.backoff_max;
         let Some(s) = self.sessions.get_mut(&sid) else { return };
         if s.transport != Some(t) {
             return;
@@ -142,8 +144,10 @@ impl Endpoint {
 
     fn send_client_ident(&mut self, t: TransportId, sid: SessionId) -> Result<(), MsgrError> {
         let cookie = self.cookie();
-        let (addrs, gid) = (self.my_addrs.clone(), self.cfg.name.num);
-        let (supported, required) = (self.cfg.features_supported, self.cfg.features_required);
+        let addrs = self.my_addrs.clone();
+        let gid = self.cfg.name.num;
+        let supported = self.cfg.features_supported;
+        let required = self.cfg.features_required;
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         if !s.policy.lossy && s.client_cookie == 0 {
             s.client_cookie = cookie;
@@ -182,7 +186,8 @@ impl Endpoint {
         sid: SessionId,
         i: Ident,
     ) -> Result<(), MsgrError> {
-        let (supported, required) = (self.cfg.features_supported, self.cfg.features_required);
+        let supported = self.cfg.features_supported;
+        let required = self.cfg.features_required;
         let Some(s) = self.sessions.get_mut(&sid) else { return Ok(()) };
         if !i.addrs.0.contains(&s.target) {
             return Err(MsgrError::WrongPeer);

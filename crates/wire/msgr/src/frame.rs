@@ -101,7 +101,9 @@ impl Head {
         if crc32c(0, &b[..28]) != word(28) {
             return Err(MsgrError::PreambleCrc);
         }
-        let (tag, count, flags) = (b[0], b[1], b[26]);
+        let tag = b[0];
+        let count = b[1];
+        let flags = b[26];
         if flags & 1 != 0 {
             return Err(MsgrError::FrameFlags(flags));
         }

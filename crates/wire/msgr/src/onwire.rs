@@ -64,7 +64,8 @@ pub fn pair(secret: &[u8], is_client: bool) -> Result<(Sealer, Opener), MsgrErro
         let k = UnboundKey::new(&AES_128_GCM, &secret[..16]).map_err(|_| MsgrError::Decrypt)?;
         Ok::<_, MsgrError>(LessSafeKey::new(k))
     };
-    let (a, b) = (&secret[16..28], &secret[28..40]);
+    let a = &secret[16..28];
+    let b = &secret[28..40];
     let (rx, tx) = if is_client { (a, b) } else { (b, a) };
     Ok((Sealer { key: key()?, nonces: Nonces::new(tx) }, Opener { key: key()?, nonces: Nonces::new(rx) }))
 }

@@ -378,7 +378,9 @@ impl V1 {
         let host_type = d.u32()?;
         d.u32()?;
         let connect_seq = d.u32()?;
-        let (protocol_version, auth_protocol, auth_len) = (d.u32()?, d.u32()?, d.u32()?);
+        let protocol_version = d.u32()?;
+        let auth_protocol = d.u32()?;
+        let auth_len = d.u32()?;
         too_large("authorizer", auth_len, CONTROL_BYTES_MAX)?;
         if buf.len() < CONNECT_LEN + auth_len as usize {
             return Ok(None);
@@ -518,9 +520,11 @@ impl V1 {
     ) -> Result<Option<Option<V1Event>>, MsgrError> {
         let head = Bytes::copy_from_slice(&buf[..REPLY_LEN]);
         let mut d = Decoder::new(&head);
-        let (tag, features) = (d.u8()?, d.u64()?);
+        let tag = d.u8()?;
+        let features = d.u64()?;
         d.skip(8)?;
-        let (version, len) = (d.u32()?, d.u32()?);
+        let version = d.u32()?;
+        let len = d.u32()?;
         too_large("authorizer reply", len, CONTROL_BYTES_MAX)?;
         let whole = REPLY_LEN + len as usize + if tag == TAG_SEQ { 8 } else { 0 };
         if buf.len() < whole {
@@ -620,7 +624,9 @@ impl V1 {
             version: d.u16()?,
             ..MsgHeader::default()
         };
-        let (front, middle, data) = (d.u32()?, d.u32()?, d.u32()?);
+        let front = d.u32()?;
+        let middle = d.u32()?;
+        let data = d.u32()?;
         h.data_off = d.u16()?;
         let src = d.get::<EntityName>()?;
         h.compat = d.u16()?;
@@ -632,7 +638,9 @@ impl V1 {
         too_large("front", front, self.limits.front_bytes_max)?;
         too_large("middle", middle, self.limits.front_bytes_max)?;
         too_large("data", data, self.limits.data_bytes_max)?;
-        let (f, m, l) = (front as usize, middle as usize, data as usize);
+        let f = front as usize;
+        let m = middle as usize;
+        let l = data as usize;
         let body = 1 + HEADER_LEN + f + m + l;
         if buf.len() < body + FOOTER_LEN {
             // Make room for the whole message at once, so that its data ends up contiguous without copies.
@@ -642,9 +650,12 @@ impl V1 {
         let all = buf.split_to(body + FOOTER_LEN).freeze();
         let mut d = Decoder::new(&all);
         d.skip(1 + HEADER_LEN)?;
-        let (front, middle, data) = (d.take(f)?, d.take(m)?, d.take(l)?);
+        let front = d.take(f)?;
+        let middle = d.take(m)?;
+        let data = d.take(l)?;
         let crcs = [d.u32()?, d.u32()?, d.u32()?];
-        let (sig, flags) = (d.u64()?, d.u8()?);
+        let sig = d.u64()?;
+        let flags = d.u8()?;
         if crc32c(0, &front) != crcs[0] {
             return Err(MsgrError::Crc("front"));
         }

@@ -298,7 +298,8 @@ impl V2 {
     fn banner_payload(&mut self, b: Bytes, out: &mut OutBuf) -> Result<(), MsgrError> {
         self.reader.capture(&b);
         let mut d = denc::Decoder::new(&b);
-        let (supported, required) = (d.u64()?, d.u64()?);
+        let supported = d.u64()?;
+        let required = d.u64()?;
         if required & !REVISION_1 != 0 || supported & REVISION_1 == 0 {
             return Err(MsgrError::BannerFeatures { supported, required });
         }

@@ -91,7 +91,8 @@ fn main() {
         TicketStore::new(AuthName { kind: EntityType::CLIENT, id: "admin".into() }, key, &services).shared();
     let modes = if mode == "secure" { vec![MODE_SECURE] } else { vec![MODE_CRC] };
     let talk = Rc::new(Talk { store, modes, connected: Cell::new(0), replies: Cell::new(0) });
-    let (mon, osd) = (AddrVec(vec![parse(mon)]), AddrVec(vec![parse(osd)]));
+    let mon = AddrVec(vec![parse(mon)]);
+    let osd = AddrVec(vec![parse(osd)]);
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
     tokio::task::LocalSet::new().block_on(&rt, async move {
         let m =

@@ -161,7 +161,8 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             c.reads += 1;
             c.bytes_in += n as u64;
         });
-        let (now, messages_before) = (m.now(), m.stats.get().messages_in);
+        let now = m.now();
+        let messages_before = m.stats.get().messages_in;
         if n == 0 {
             m.ep.borrow_mut().lost(now, t);
         } else {

@@ -72,7 +72,8 @@ impl LowWater {
 
 /// A kernel that refuses the mark wakes the reader for each byte, which is no harm.
 fn set_mark(socket: &OwnedReadHalf, bytes: usize) {
-    let (fd, mark) = (socket.as_ref().as_raw_fd(), bytes as libc::c_int);
+    let fd = socket.as_ref().as_raw_fd();
+    let mark = bytes as libc::c_int;
     let len = size_of_val(&mark) as libc::socklen_t;
     // SAFETY: the call reads `len` bytes of `mark`.
     unsafe { libc::setsockopt(fd, libc::SOL_SOCKET, libc::SO_RCVLOWAT, (&raw const mark).cast(), len) };

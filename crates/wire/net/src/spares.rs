@@ -69,7 +69,8 @@ mod tests {
             let spares = Rc::new(Spares::default());
             let mut buffer = spares.take(1 << 20);
             buffer.extend_from_slice(b"frame");
-            let (address, frame) = (buffer.as_ptr(), buffer.split().freeze());
+            let address = buffer.as_ptr();
+            let frame = buffer.split().freeze();
             spares.keep(buffer);
             assert_ne!(spares.take(1 << 20).as_ptr(), address, "it is still read");
             drop(frame);

@@ -246,7 +246,8 @@ fn a_batch_costs_one_write() {
         let conn = cm.connect(EntityType::OSD, &addrs);
         conn.send(msg(0, 0));
         c.until(|c| c.got.borrow().len() == 1).await;
-        let (before_c, before_s) = (cm.stats(), sm.stats());
+        let before_c = cm.stats();
+        let before_s = sm.stats();
         for n in 0..20 {
             conn.send(msg(n, 100));
         }
@@ -288,7 +289,8 @@ async fn keepalive_is_answered(conn: &Connection) {
 fn a_short_frame_is_read_together_with_the_next_message() {
     run(async {
         let (node, conn, [server, client]) = behind_low_water_mark(Duration::from_secs(3600)).await;
-        let (reads, before) = (server.stats().reads, conn.last_keepalive_ack());
+        let reads = server.stats().reads;
+        let before = conn.last_keepalive_ack();
         conn.keepalive();
         client.flush();
         // Time for the server to do what it must not.

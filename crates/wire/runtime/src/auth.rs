@@ -47,7 +47,8 @@ pub fn load_keyring(config: &Config) -> Result<(Keyring, PathBuf), KeyError> {
 /// The key of the option `key`, else that of `keyfile`. Both go before any keyring.
 pub fn given_key(config: &Config) -> Result<Option<CryptoKey>, KeyError> {
     let bad = |path: &str, what: String| KeyError::Bad { path: escaped::display(path), what };
-    let (key, file) = (config.str("key"), config.str("keyfile"));
+    let key = config.str("key");
+    let file = config.str("keyfile");
     let (text, from) = if !key.is_empty() {
         (key, "option key")
     } else if !file.is_empty() {

@@ -131,7 +131,8 @@ pub fn register_common(
     observer: ConfigObserver,
 ) {
     let observer = {
-        let (c, l) = (config.clone(), log.clone());
+        let c = config.clone();
+        let l = log.clone();
         let on_change: OnChange = Rc::new(move |names: &[String]| {
             if let Some(l) = l.as_ref().filter(|_| names.iter().any(|n| is_of_log(n))) {
                 l.configure(&c.borrow());
@@ -192,7 +193,8 @@ pub fn register_common(
             }
         },
     );
-    let (c, w) = (config.clone(), observer.clone());
+    let c = config.clone();
+    let w = observer.clone();
     socket.register(
         "config set name=var,type=CephString name=val,type=CephString,n=N",
         "config set <field> <val> [<val> ...]: set a config variable",
@@ -204,7 +206,8 @@ pub fn register_common(
             }
         },
     );
-    let (c, w) = (config.clone(), observer.clone());
+    let c = config.clone();
+    let w = observer.clone();
     socket.register(
         "config unset name=var,type=CephString",
         "config unset <field>: unset a config variable",
@@ -236,7 +239,9 @@ pub fn register_common(
         let signature =
             format!("{name} name=logger,type=CephString,req=false name=counter,type=CephString,req=false");
         socket.register(&signature, help, move |v| {
-            let (g, c, p) = (text(v, "logger"), text(v, "counter"), p());
+            let g = text(v, "logger");
+            let c = text(v, "counter");
+            let p = p();
             (0, pretty(&if schema { p.schema(g, c) } else { p.dump(g, c) }))
         });
     }

@@ -128,7 +128,8 @@ impl Config {
     pub fn new(identity: Identity) -> Config {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let (values, defaults) = (BTreeMap::new(), BTreeMap::new());
+        let values = BTreeMap::new();
+        let defaults = BTreeMap::new();
         let mut c = Config { identity, number, values, defaults, mon_addrs: Vec::new() };
         if c.identity.kind == "client" {
             // A program neither logs nor listens unless told so.

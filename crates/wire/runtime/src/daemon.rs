@@ -193,7 +193,8 @@ pub fn id_in(database: &Path, name: &str) -> Option<u32> {
 /// Becomes `setuser` and `setgroup`. To be called before any thread is started; a no-op when the process is
 /// that already.
 pub fn become_user(config: &Config) -> Result<(), StartError> {
-    let (user, group) = (config.str("setuser"), config.str("setgroup"));
+    let user = config.str("setuser");
+    let group = config.str("setgroup");
     let read = |p: &str| std::fs::read_to_string(p).unwrap_or_default();
     let mut uid = None;
     let mut gid = None;

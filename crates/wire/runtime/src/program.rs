@@ -200,7 +200,9 @@ mod tests {
     #[test]
     fn a_daemon_serves_by_its_admin_socket_and_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
-        let (conf, pid, asok) = (dir.path().join("conf"), dir.path().join("pid"), dir.path().join("asok"));
+        let conf = dir.path().join("conf");
+        let pid = dir.path().join("pid");
+        let asok = dir.path().join("asok");
         std::fs::write(&conf, "[osd]\nosd_max_backfills = 3\nlog_to_file = false\n").unwrap();
         let line = format!("-f -i 1 -c {} --pid-file {}", conf.display(), pid.display());
         let mut start = PROGRAM.start(args(&line)).unwrap().unwrap();

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn work_that_work_causes_is_done_behind_it_and_in_order() {
-        let (turns, done) = (Turns::default(), RefCell::default());
+        let turns = Turns::default();
+        let done = RefCell::default();
         work(&turns, &done, 2);
         assert_eq!(*done.borrow(), [2, 1, 1, 0, 0]);
         work(&turns, &done, 0);

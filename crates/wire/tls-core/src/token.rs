@@ -59,7 +59,8 @@ mod tests {
 
     #[test]
     fn a_proof_holds_for_one_token_and_one_ca() {
-        let (ca, other) = (Fingerprint::of(b"ca"), Fingerprint::of(b"other"));
+        let ca = Fingerprint::of(b"ca");
+        let other = Fingerprint::of(b"other");
         let given = proof(&hash("secret"), &ca);
         assert!(is_proven("secret", &ca, &given));
         assert!(!is_proven("secret", &other, &given) && !is_proven("another", &ca, &given));

@@ -61,7 +61,8 @@ impl Acceptor {
     /// Serves new connections with these certificates. `operators` is for clients that ask for one of its
     /// names, and `own` for all others. After an error the old ones go on serving.
     pub fn serve(&self, own: &Identity, operators: Option<&Identity>) -> anyhow::Result<()> {
-        let (own, operators) = (pem::certified_key(own)?, operators.map(pem::certified_key).transpose()?);
+        let own = pem::certified_key(own)?;
+        let operators = operators.map(pem::certified_key).transpose()?;
         let ca = own.cert.last().map(|ca| Fingerprint::of(ca));
         let names = operators.as_ref().and_then(|o| Fields::parse(&o.cert[0]).ok()).map(|f| f.names);
         let has_address = names.iter().flatten().any(|name| name.parse::<IpAddr>().is_ok());
@@ -100,7 +101,8 @@ impl Acceptor {
         let Some(config) = config.filter(|_| first == [HANDSHAKE]) else {
             return Ok(Connection { stream: Box::new(tcp), is_tls: false });
         };
-        let (tcp, (stream, pipe)) = (tcp.into_std()?, tokio::io::duplex(PIPE_BYTES));
+        let tcp = tcp.into_std()?;
+        let (stream, pipe) = tokio::io::duplex(PIPE_BYTES);
         threads()?.spawn(async move {
             if let Err(e) = relay(config, tcp, pipe).await {
                 tracing::debug!("a TLS connection ended: {e}");

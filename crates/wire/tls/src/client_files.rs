@@ -32,7 +32,8 @@ pub fn variable<'a>(openrc: &'a str, name: &str) -> Option<&'a str> {
 
 /// An `openrc` or `clouds.yaml` that has moved, together with the CA, to another folder.
 pub fn moved(text: &str, from: &Path, to: &Path) -> String {
-    let (from, to) = (from.join(CA), to.join(CA));
+    let from = from.join(CA);
+    let to = to.join(CA);
     text.replace(&shell_quote(&from), &shell_quote(&to)).replace(&yaml_quote(&from), &yaml_quote(&to))
 }
 
@@ -50,7 +51,9 @@ pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
         }
     }
     let pins = roots.pins().to_string();
-    let (ca, yaml, text) = (openrc.with_file_name(CA), openrc.with_file_name("clouds.yaml"), read(&openrc));
+    let ca = openrc.with_file_name(CA);
+    let yaml = openrc.with_file_name("clouds.yaml");
+    let text = read(&openrc);
     let Some(url) = variable(&text, "OS_AUTH_URL").filter(|url| url.starts_with("http://")) else {
         let line = |pins: &str| format!("{FINGERPRINT_VARIABLE}={pins}");
         return match variable(&text, FINGERPRINT_VARIABLE).filter(|old| *old != pins) {
@@ -66,7 +69,8 @@ pub fn secure(openrc: &Path, roots: &Roots) -> anyhow::Result<()> {
     if let Some(text) = secure_yaml(&read(&yaml), url, &https, &ca) {
         write_secret(&yaml, &text)?;
     }
-    let (text, ca) = (text.replace(url, &https), shell_quote(&ca));
+    let text = text.replace(url, &https);
+    let ca = shell_quote(&ca);
     let added = format!("export OS_CACERT={ca}\nexport {FINGERPRINT_VARIABLE}={pins}\n");
     write_secret(&openrc, &format!("{}\n{added}", text.trim_end()))
 }

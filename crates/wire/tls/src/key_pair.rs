@@ -34,7 +34,8 @@ pub fn ssh() -> anyhow::Result<Identity> {
     }
     let private = yasna::parse_der(key.serialized_der(), |pkcs8| {
         pkcs8.read_sequence(|f| {
-            let (_version, _algorithm) = (f.next().read_der()?, f.next().read_der()?);
+            let _version = f.next().read_der()?;
+            let _algorithm = f.next().read_der()?;
             f.next().read_bytes()
         })
     })?;

@@ -31,7 +31,8 @@ impl Fields {
         parse_der(der, |r| {
             r.read_sequence(|r| {
                 let fields = signed_part(r.next())?;
-                let (_algorithm, _signature) = (r.next().read_der()?, r.next().read_der()?);
+                let _algorithm = r.next().read_der()?;
+                let _signature = r.next().read_der()?;
                 Ok(fields)
             })
         })
@@ -61,10 +62,12 @@ impl Fields {
 fn signed_part(r: BERReader<'_, '_>) -> ASN1Result<Fields> {
     r.read_sequence(|r| {
         let _version = r.read_optional(|r| r.read_tagged(Tag::context(0), |r| r.read_u8()))?;
-        let (_serial, _algorithm, issuer) =
-            (r.next().read_der()?, r.next().read_der()?, r.next().read_der()?);
+        let _serial = r.next().read_der()?;
+        let _algorithm = r.next().read_der()?;
+        let issuer = r.next().read_der()?;
         let (not_before, not_after) = r.next().read_sequence(|r| Ok((time(r.next())?, time(r.next())?)))?;
-        let (subject, public_key) = (r.next().read_der()?, r.next().read_der()?);
+        let subject = r.next().read_der()?;
+        let public_key = r.next().read_der()?;
         let mut fields = Fields {
             issuer,
             common_name: common_name(&subject).unwrap_or_default(),

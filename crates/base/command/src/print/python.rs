@@ -17,7 +17,8 @@ fn list(out: &mut String, ends: [char; 2], indent: Option<usize>, items: Vec<Str
 }
 
 fn write(v: &Value, indent: Option<usize>) -> String {
-    let (mut out, inner) = (String::new(), indent.map(|d| d + 1));
+    let mut out = String::new();
+    let inner = indent.map(|d| d + 1);
     match v {
         Value::Array(a) => list(&mut out, ['[', ']'], indent, a.iter().map(|v| write(v, inner)).collect()),
         Value::Object(o) => {

@@ -105,7 +105,8 @@ impl Decode for Mirror {
     const MIN_SIZE: usize = 11;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MirrorImage", 2)?;
-        let (global_id, state) = (d.string()?, d.u8()?);
+        let global_id = d.string()?;
+        let state = d.u8()?;
         Ok(Mirror { global_id, state, mode: if v >= 2 { d.u8()? } else { 0 } })
     }
 }
@@ -154,7 +155,10 @@ impl Decode for Peer {
     const MIN_SIZE: usize = 26;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("MirrorPeer", 2)?;
-        let (uuid, site, client, _pool) = (d.string()?, d.string()?, d.string()?, d.i64()?);
+        let uuid = d.string()?;
+        let site = d.string()?;
+        let client = d.string()?;
+        let _pool = d.i64()?;
         let mut peer = Peer { uuid, site, client, direction: Direction::RxTx as u8, ..Peer::default() };
         if v >= 2 {
             (peer.direction, peer.mirror_uuid, peer.last_seen) = (d.u8()?, d.string()?, d.get()?);

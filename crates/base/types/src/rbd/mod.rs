@@ -154,7 +154,8 @@ impl Decode for Parent {
         let (v, mut d) = d.open("cls_rbd_parent", 2)?;
         let pool = d.i64()?;
         let namespace = if v >= 2 { d.string()? } else { String::new() };
-        let (image_id, snap) = (d.string()?, d.get()?);
+        let image_id = d.string()?;
+        let snap = d.get()?;
         let head_overlap = if v >= 2 { d.get()? } else { Some(d.u64()?) };
         Ok(Parent { pool, namespace, image_id, snap, head_overlap })
     }
@@ -408,7 +409,8 @@ impl Decode for Child {
     const MIN_SIZE: usize = 18;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("ChildImageSpec", 2)?;
-        let (pool, image_id) = (d.i64()?, d.string()?);
+        let pool = d.i64()?;
+        let image_id = d.string()?;
         let namespace = if v >= 2 { d.string()? } else { String::new() };
         Ok(Child { pool, image_id, namespace })
     }
@@ -443,7 +445,10 @@ impl Decode for TrashImage {
     const MIN_SIZE: usize = 27;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (v, mut d) = d.open("TrashImageSpec", 2)?;
-        let (source, name, deletion_time, deferment_end_time) = (d.u8()?, d.string()?, d.get()?, d.get()?);
+        let source = d.u8()?;
+        let name = d.string()?;
+        let deletion_time = d.get()?;
+        let deferment_end_time = d.get()?;
         let state = if v >= 2 { d.u8()? } else { 0 };
         Ok(TrashImage { source, name, deletion_time, deferment_end_time, state })
     }

@@ -93,7 +93,8 @@ extern "C" fn rados_aio_get_version(call: Call) -> u64 {
 #[unsafe(no_mangle)]
 extern "C" fn rados_aio_cancel(io: Handle<IoCtx>, call: Call) -> c_int {
     answer(|| {
-        let (cluster, call) = (io.get()?.cluster(), call.get()?);
+        let cluster = io.get()?.cluster();
+        let call = call.get()?;
         // Stock answers 0 to a call that is complete, too.
         if call.cancel() {
             let id = AskId(call.request());
@@ -118,7 +119,8 @@ extern "C" fn rados_aio_flush(io: Handle<IoCtx>) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rados_aio_flush_async(io: Handle<IoCtx>, call: Call) -> c_int {
     answer(|| {
-        let (io, call) = (io.share()?, call.share()?);
+        let io = io.share()?;
+        let call = call.share()?;
         let client = io.client.clone();
         io.when_written(move || call.finish(&client.finisher, 0, 0));
         Ok(0)

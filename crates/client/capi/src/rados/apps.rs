@@ -64,8 +64,11 @@ extern "C" fn rados_application_metadata_get(
 #[unsafe(no_mangle)]
 extern "C" fn rados_application_metadata_set(io: Handle<IoCtx>, app: Text, key: Text, value: Text) -> c_int {
     answer(|| {
-        let (io, prefix) = (io.get()?, "osd pool application set");
-        let (app, key, value) = (app.str()?, key.str()?, value.str()?);
+        let io = io.get()?;
+        let prefix = "osd pool application set";
+        let app = app.str()?;
+        let key = key.str()?;
+        let value = value.str()?;
         io.client.command_and_map(
             json!({ "prefix": prefix, "pool": io.pool_name()?, "app": app, "key": key, "value": value }),
         )
@@ -75,8 +78,10 @@ extern "C" fn rados_application_metadata_set(io: Handle<IoCtx>, app: Text, key: 
 #[unsafe(no_mangle)]
 extern "C" fn rados_application_metadata_remove(io: Handle<IoCtx>, app: Text, key: Text) -> c_int {
     answer(|| {
-        let (io, prefix) = (io.get()?, "osd pool application rm");
-        let (app, key) = (app.str()?, key.str()?);
+        let io = io.get()?;
+        let prefix = "osd pool application rm";
+        let app = app.str()?;
+        let key = key.str()?;
         io.client
             .command_and_map(json!({ "prefix": prefix, "pool": io.pool_name()?, "app": app, "key": key }))
     })
@@ -93,8 +98,10 @@ extern "C" fn rados_application_metadata_list(
 ) -> c_int {
     answer(|| {
         let metadata = io.get()?.app_metadata(&app)?;
-        let (all_keys, all_values) = (fill(metadata.keys()), fill(metadata.values()));
-        let (keys_capacity, values_capacity) = (keys_size.get()?, values_size.get()?);
+        let all_keys = fill(metadata.keys());
+        let all_values = fill(metadata.values());
+        let keys_capacity = keys_size.get()?;
+        let values_capacity = values_size.get()?;
         keys_size.set(all_keys.len());
         values_size.set(all_values.len());
         keys.fill(keys_capacity, &all_keys)?;

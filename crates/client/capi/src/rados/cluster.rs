@@ -59,7 +59,10 @@ struct Stat {
 extern "C" fn rados_cluster_stat(client: Handle<Client>, to: Out<Stat>) -> c_int {
     answer(|| {
         let s = client.get()?.call_monitors(|local| async move { monitors::statfs(&local, None).await })?;
-        let (kb, kb_used, kb_avail, num_objects) = (s.kb, s.kb_used, s.kb_avail, s.num_objects);
+        let kb = s.kb;
+        let kb_used = s.kb_used;
+        let kb_avail = s.kb_avail;
+        let num_objects = s.num_objects;
         to.needed()?.set(Stat { kb, kb_used, kb_avail, num_objects });
         Ok(0)
     })

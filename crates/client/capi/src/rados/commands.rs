@@ -205,7 +205,8 @@ extern "C" fn rados_mgr_command_target(
     let command = Command::new(words, count, input, input_len);
     let to = Outputs { output, output_len, text, text_len };
     let name = name.given().map_or(Ok(""), |_| name.str());
-    let (name, command) = (name.unwrap_or_default().to_owned(), name.and(command));
+    let command = name.and(command);
+    let name = name.unwrap_or_default().to_owned();
     tell(client, MON_TIMEOUT, command, to, |daemons, c| async move {
         daemons.manager(Some(&name), c.text, c.input).await
     })
@@ -248,7 +249,8 @@ extern "C" fn rados_pg_command(
     let command = Command::new(words, count, input, input_len);
     let to = Outputs { output, output_len, text, text_len };
     let pg = pg.str().and_then(|pg| pg.parse::<PgId>().map_err(|()| Errno::EINVAL));
-    let (pg, command) = (pg.unwrap_or_default(), pg.and(command));
+    let command = pg.and(command);
+    let pg = pg.unwrap_or_default();
     tell(client, OSD_TIMEOUT, command, to, |daemons, c| async move { daemons.pg(pg, c.text, c.input).await })
 }
 

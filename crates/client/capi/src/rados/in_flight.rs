@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn who_waits_for_writes_does_not_wait_for_later_ones() {
-        let (flights, count) = (InFlightWrites::default(), Arc::new(AtomicU32::new(0)));
+        let flights = InFlightWrites::default();
+        let count = Arc::new(AtomicU32::new(0));
         let wait = || {
             let count = count.clone();
             flights.when_landed(move || {
@@ -73,7 +74,8 @@ mod tests {
         let called = || count.load(Ordering::Relaxed);
         wait();
         assert_eq!(called(), 1);
-        let (a, b) = (flights.start(), flights.start());
+        let a = flights.start();
+        let b = flights.start();
         wait();
         let c = flights.start();
         flights.land(b);

@@ -28,7 +28,9 @@ impl IoCtx {
     pub fn new(client: Arc<Client>, pool: PoolId) -> Result<IoCtx, Errno> {
         let cluster = client.cluster()?.clone();
         let pool = Pool::new(cluster.clone(), pool);
-        let (pool, last_version, writes) = (Mutex::new(pool), AtomicU64::new(0), InFlightWrites::default());
+        let pool = Mutex::new(pool);
+        let last_version = AtomicU64::new(0);
+        let writes = InFlightWrites::default();
         Ok(IoCtx { client, cluster, pool, last_version, writes })
     }
 
@@ -47,7 +49,8 @@ impl IoCtx {
 
     /// The request that an operation is. A write is refused (EROFS) while the context reads a snapshot.
     pub fn request(&self, name: &Text, op: Op) -> Result<Ask, Errno> {
-        let (name, pool) = (name.name()?, self.settings());
+        let name = name.name()?;
+        let pool = self.settings();
         if op.flags.has(OsdFlags::WRITE) && pool.snap != SnapId::HEAD {
             return Err(Errno::EROFS);
         }
@@ -86,7 +89,8 @@ impl IoCtx {
         request: Ask,
         result: impl FnOnce(&Answer) -> Result<i64, Errno> + Send + 'static,
     ) -> Result<c_int, Errno> {
-        let (call, io) = (call.share()?, self.clone());
+        let call = call.share()?;
+        let io = self.clone();
         let flight = request.flags.has(OsdFlags::WRITE).then(|| self.writes.start());
         let id = self.cluster.ask_id();
         call.set_request(id.0);
@@ -109,7 +113,8 @@ impl IoCtx {
     where
         F: Future<Output = Result<i64, Errno>> + 'static,
     {
-        let (call, pool) = (call.share()?, self.pool());
+        let call = call.share()?;
+        let pool = self.pool();
         let cluster = self.cluster.clone();
         // (It goes on without somebody who waits for it.)
         drop(cluster.run(move |local| async move {

@@ -49,7 +49,9 @@ impl IoCtx {
         let locator =
             ObjectLocator { key: of.key.clone(), nspace: of.nspace.clone(), ..ObjectLocator::pool(pool) };
         let raw = self.cluster().map().object_to_raw_pg(&locator, &of.name).ok_or(Errno::ENOENT)?;
-        let (key, name, nspace) = (of.key.clone(), of.name.clone(), of.nspace.clone());
+        let key = of.key.clone();
+        let name = of.name.clone();
+        let nspace = of.nspace.clone();
         Ok(HObject { key, name, snap: SnapId::HEAD, hash: raw.seed, max: false, nspace, pool })
     }
     /// Where the objects with this hash begin.
@@ -197,7 +199,8 @@ extern "C" fn rados_object_list_cursor_free(_io: Handle<IoCtx>, cursor: Owned<Cu
 #[unsafe(no_mangle)]
 extern "C" fn rados_object_list_cursor_cmp(_io: Handle<IoCtx>, a: Owned<Cursor>, b: Owned<Cursor>) -> c_int {
     answer(|| {
-        let (a, b) = (a.with(|c| c.clone())?, b.with(|c| c.clone())?);
+        let a = a.with(|c| c.clone())?;
+        let b = b.with(|c| c.clone())?;
         Ok(match a.cmp(&b) {
             Ordering::Less => -1,
             Ordering::Equal => 0,
@@ -234,7 +237,8 @@ extern "C" fn rados_object_list(
         if !filter.bytes(filter_len)?.is_empty() {
             return Err(Errno::EOPNOTSUPP);
         }
-        let (mut at, finish) = (start.with(|c| c.clone())?, finish.with(|c| c.clone())?);
+        let mut at = start.with(|c| c.clone())?;
+        let finish = finish.with(|c| c.clone())?;
         let none = || Item {
             name_len: 0,
             name: Given::NONE,
@@ -285,13 +289,15 @@ extern "C" fn rados_object_list_slice(
 ) {
     answer(|| {
         let io = io.get()?;
-        let (start, finish) = (start.with(|c| c.clone())?, finish.with(|c| c.clone())?);
+        let start = start.with(|c| c.clone())?;
+        let finish = finish.with(|c| c.clone())?;
         if n >= m {
             return Err(Errno::EINVAL);
         }
         const ALL: u128 = 1 << 32;
         let position = |c: &Cursor| if c.is_end() { ALL } else { c.0.hash.reverse_bits().into() };
-        let (from, to) = (position(&start), position(&finish));
+        let from = position(&start);
+        let to = position(&finish);
         let at = |n: usize| from + to.saturating_sub(from) * n as u128 / m as u128;
         let cursor = |at: u128| match u32::try_from(at) {
             Ok(reversed) => io.hash_cursor(reversed.reverse_bits()),

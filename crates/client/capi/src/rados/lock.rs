@@ -94,7 +94,8 @@ extern "C" fn rados_lock_shared(
 #[unsafe(no_mangle)]
 extern "C" fn rados_unlock(io: Handle<IoCtx>, object: Text, name: Text, cookie: Text) -> c_int {
     answer(|| {
-        let (object, lock) = (object.name()?, named(name, cookie)?);
+        let object = object.name()?;
+        let lock = named(name, cookie)?;
         io.get()?.run(|pool| async move { pool.unlock(object, &lock.name, &lock.cookie).await.map(|()| 0) })
     })
 }
@@ -108,7 +109,8 @@ extern "C" fn rados_aio_unlock(
     call: Handle<Completion>,
 ) -> c_int {
     answer(|| {
-        let (object, lock) = (object.name()?, named(name, cookie)?);
+        let object = object.name()?;
+        let lock = named(name, cookie)?;
         io.share()?.spawn(call, |pool| async move {
             pool.unlock(object, &lock.name, &lock.cookie).await.map(|()| 0)
         })
@@ -131,7 +133,8 @@ extern "C" fn rados_list_lockers(
     addrs_size: Out<usize>,
 ) -> isize {
     answer(|| {
-        let (object, name) = (object.name()?, name.str()?.to_owned());
+        let object = object.name()?;
+        let name = name.str()?.to_owned();
         let info = io.get()?.run(|pool| async move { pool.lock_info(object, &name).await })?;
         let buffers =
             [(tag, tag_size), (clients, clients_size), (cookies, cookies_size), (addrs, addrs_size)];
@@ -146,7 +149,9 @@ pub fn give_lockers(
     exclusive: Out<c_int>,
     buffers: [(OutBuffer, Out<usize>); 4],
 ) -> Result<isize, Errno> {
-    let (mut all_clients, mut all_cookies, mut all_addrs) = (Vec::new(), Vec::new(), Vec::new());
+    let mut all_clients = Vec::new();
+    let mut all_cookies = Vec::new();
+    let mut all_addrs = Vec::new();
     for (id, locker) in &info.lockers {
         all_clients.extend(format!("{}\0", id.entity).bytes());
         all_cookies.extend_from_slice(&id.cookie);
@@ -176,7 +181,9 @@ extern "C" fn rados_break_lock(
     cookie: Text,
 ) -> c_int {
     answer(|| {
-        let (object, name, cookie) = (object.name()?, name.str()?.to_owned(), cookie.name()?);
+        let object = object.name()?;
+        let name = name.str()?.to_owned();
+        let cookie = cookie.name()?;
         let holder = LockerId { entity: entity(client.str()?)?, cookie };
         io.get()?.run(|pool| async move { pool.break_lock(object, &name, &holder).await.map(|()| 0) })
     })

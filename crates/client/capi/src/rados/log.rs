@@ -15,12 +15,16 @@ type OnEntry2 = Option<extern "C" fn(Arg, Text, Text, Text, Text, u64, u64, u64,
 
 fn tell(entry: &LogEntry, call: OnEntry, call2: OnEntry2, arg: Arg) {
     let text = |t: String| [t.as_bytes(), b"\0"].concat();
-    let (tag, stamp) = (entry.prio.tag(), entry.stamp);
+    let tag = entry.prio.tag();
+    let stamp = entry.stamp;
     let line = text(format!("{stamp} {} {tag} {}", entry.name, entry.msg));
     let who = text(format!("{} {}", entry.rank, entry.addrs));
-    let (name, level, msg) = (text(entry.name.to_string()), text(tag.to_owned()), text(entry.msg.clone()));
+    let name = text(entry.name.to_string());
+    let level = text(tag.to_owned());
+    let msg = text(entry.msg.clone());
     let channel = text(entry.channel.clone());
-    let (sec, nsec) = (stamp.sec.into(), stamp.nsec.into());
+    let sec = stamp.sec.into();
+    let nsec = stamp.nsec.into();
     let [line, who, name, level, msg, channel] =
         [&line, &who, &name, &level, &msg, &channel].map(|t| Text::lent(t));
     if let Some(call) = call {

@@ -79,7 +79,8 @@ pub fn fill_names<'a>(
     to: OutBuffer,
     size: usize,
 ) -> Result<c_int, Errno> {
-    let (mut at, mut all) = (0, 0);
+    let mut at = 0;
+    let mut all = 0;
     for name in names {
         let len = name.len() + 1;
         // What does not fit ends the list.
@@ -238,7 +239,8 @@ struct Stat {
 impl Stat {
     /// `per_pool`: the OSDs account space by pool.
     fn new(of: &PoolStat, per_pool: bool) -> Stat {
-        let (sum, space) = (&of.stats.sum, &of.store_stats);
+        let sum = &of.stats.sum;
+        let space = &of.store_stats;
         let (allocated, user) = if per_pool {
             (space.allocated + space.omap_allocated, space.data_stored + space.omap_allocated)
         } else {

@@ -232,7 +232,8 @@ extern "C" fn rados_read_op_omap_get_vals2(
     more: Out<u8>,
     value: Out<c_int>,
 ) {
-    let (after, prefix) = (after.given().unwrap_or_default(), prefix.given().unwrap_or_default());
+    let after = after.given().unwrap_or_default();
+    let prefix = prefix.given().unwrap_or_default();
     add_pairs(&to, |op| Ok(op.omap_get(after, prefix, max)), op::omap_pairs, iter, more, value);
 }
 

@@ -57,8 +57,10 @@ extern "C" fn rados_service_register(
     metadata: Dict,
 ) -> c_int {
     answer(|| {
-        let (client, mut all) = (client.share()?, runtime::host::metadata());
-        let (service, daemon) = (service.str()?.to_owned(), daemon.str()?.to_owned());
+        let client = client.share()?;
+        let mut all = runtime::host::metadata();
+        let service = service.str()?.to_owned();
+        let daemon = daemon.str()?.to_owned();
         if service.is_empty() || daemon.is_empty() || OWN.contains(&service.as_str()) {
             return Err(Errno::EINVAL);
         }
@@ -78,7 +80,8 @@ extern "C" fn rados_service_register(
 #[unsafe(no_mangle)]
 extern "C" fn rados_service_update_status(client: Handle<Client>, status: Dict) -> c_int {
     answer(|| {
-        let (client, status) = (client.get()?, status.pairs()?);
+        let client = client.get()?;
+        let status = status.pairs()?;
         client.cluster()?;
         client.reporter.service().as_mut().ok_or(Errno::ENOENT)?.status = status;
         Ok(0)

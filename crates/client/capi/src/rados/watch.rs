@@ -55,7 +55,8 @@ impl Program {
 
 /// Replies to a notify without waiting.
 fn reply(pool: &Pool<Cluster>, object: Bytes, notify: u64, cookie: u64, bytes: Bytes) {
-    let (cluster, pool) = (pool.rados.clone(), pool.clone());
+    let cluster = pool.rados.clone();
+    let pool = pool.clone();
     drop(cluster.run(move |local| async move {
         // (Should it fail, the notifier hears that this watcher is missing.)
         let _ = pool.over(local).notify_ack(object, notify, AskId(cookie), &bytes).await;
@@ -93,8 +94,12 @@ fn watch(
     program: impl FnOnce() -> Result<Program, Errno>,
 ) -> c_int {
     answer(|| {
-        let (io, object, cookie, program) = (io.get()?, object.name()?, cookie.needed()?, program()?);
-        let (client, pool) = (io.client.clone(), io.pool());
+        let io = io.get()?;
+        let object = object.name()?;
+        let cookie = cookie.needed()?;
+        let program = program()?;
+        let client = io.client.clone();
+        let pool = io.pool();
         let begun = io.run(move |local| begin(client, (pool, local), object, timeout, program));
         cookie.set(begun.unwrap_or(0));
         begun.map(|_| 0)
@@ -163,8 +168,12 @@ extern "C" fn rados_aio_watch2(
     arg: Arg,
 ) -> c_int {
     answer(|| {
-        let (io, object, cookie) = (io.share()?, object.name()?, cookie.needed()?);
-        let (program, client, pool) = (Program::new(notify, error, arg)?, io.client.clone(), io.pool());
+        let io = io.share()?;
+        let object = object.name()?;
+        let cookie = cookie.needed()?;
+        let program = Program::new(notify, error, arg)?;
+        let client = io.client.clone();
+        let pool = io.pool();
         io.spawn(call, move |local| async move {
             cookie.set(begin(client, (pool, local), object, timeout, program).await?);
             Ok(0)
@@ -235,7 +244,8 @@ extern "C" fn rados_watch_flush(client: Handle<Client>) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rados_aio_watch_flush(client: Handle<Client>, call: Handle<Completion>) -> c_int {
     answer(|| {
-        let (client, call) = (client.share()?, call.share()?);
+        let client = client.share()?;
+        let call = call.share()?;
         let cluster = client.cluster()?.clone();
         drop(cluster.run(move |_| async move {
             let done = client.clone();
@@ -294,7 +304,9 @@ extern "C" fn rados_notify2(
     to_len: Out<usize>,
 ) -> c_int {
     answer(|| {
-        let (io, object, payload) = (io.get()?, object.name()?, message(from, len)?);
+        let io = io.get()?;
+        let object = object.name()?;
+        let payload = message(from, len)?;
         let timeout = io.notify_timeout(timeout_ms);
         io.run(move |pool| notify(pool, object, payload, timeout, (to, to_len))).map(|n| n as c_int)
     })
@@ -312,7 +324,9 @@ extern "C" fn rados_aio_notify(
     to_len: Out<usize>,
 ) -> c_int {
     answer(|| {
-        let (io, object, payload) = (io.share()?, object.name()?, message(from, len)?);
+        let io = io.share()?;
+        let object = object.name()?;
+        let payload = message(from, len)?;
         let timeout = io.notify_timeout(timeout_ms);
         io.spawn(call, move |pool| notify(pool, object, payload, timeout, (to, to_len)))
     })
@@ -365,7 +379,8 @@ extern "C" fn rados_decode_notify_response(
         let bytes = from.copy(len)?;
         let replies: Result<Replies, DencError> = Decoder::new(&bytes).get();
         let Replies { replies, missing: late } = replies.map_err(|_| Errno::EINVAL)?;
-        let (all, none) = (Given::array(replies.len()), Given::array(late.len()));
+        let all = Given::array(replies.len());
+        let none = Given::array(late.len());
         acks_count.set(replies.len());
         missing_count.set(late.len());
         for (at, ((notifier, cookie), payload)) in replies.into_iter().enumerate() {

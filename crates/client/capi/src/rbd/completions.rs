@@ -45,7 +45,8 @@ impl Events {
     /// The file says how many are complete: an event counter their number, a pipe a byte for each.
     pub fn signal(&self) {
         let mut polled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (n, wake) = (std::mem::take(&mut polled.unsaid), polled.wake.clone());
+        let n = std::mem::take(&mut polled.unsaid);
+        let wake = polled.wake.clone();
         // The program wakes within the write, and wants this lock first of all.
         drop(polled);
         // (A full pipe says it, too.)

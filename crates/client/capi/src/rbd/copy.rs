@@ -28,7 +28,10 @@ fn copy(
     piece: usize,
 ) -> c_int {
     answer(|| {
-        let (image, to, name, options) = (image.get()?, to.get()?, name.str()?.to_owned(), options?);
+        let image = image.get()?;
+        let to = to.get()?;
+        let name = name.str()?.to_owned();
+        let options = options?;
         if options.number(FLATTEN).or(options.number(CLONE_FORMAT)).is_some() {
             return Err(Errno::EINVAL);
         }
@@ -109,7 +112,8 @@ extern "C" fn rbd_copy_with_progress2(
     arg: Arg,
 ) -> c_int {
     answer(|| {
-        let (image, to) = (image.get()?, to.get()?);
+        let image = image.get()?;
+        let to = to.get()?;
         let id = to.wait(async |i| Ok(i.id().to_owned()))?;
         let there = ::rbd::on_thread(&to.pool);
         image.wait(async move |i| {
@@ -137,9 +141,12 @@ extern "C" fn rbd_deep_copy_with_progress(
     arg: Arg,
 ) -> c_int {
     answer(|| {
-        let (image, to, name) = (image.get()?, to.get()?, name.str()?.to_owned());
+        let image = image.get()?;
+        let to = to.get()?;
+        let name = name.str()?.to_owned();
         let options = Options::of(&options)?;
-        let (how, flat) = (like(image, to, &options)?, options.number(FLATTEN).unwrap_or(0) != 0);
+        let how = like(image, to, &options)?;
+        let flat = options.number(FLATTEN).unwrap_or(0) != 0;
         let there = ::rbd::on_thread(&to.pool());
         image.wait(async move |i| {
             let to = there(i.pool().rados.clone());

@@ -24,7 +24,8 @@ where
 }
 
 fn create(io: &IoCtx, name: Text, size: u64, options: &Options) -> Result<c_int, Errno> {
-    let (name, how) = (name.str()?.to_owned(), options.create(io, None)?);
+    let name = name.str()?.to_owned();
+    let how = options.create(io, None)?;
     in_pool(io, async move |pool| directory::create(&pool, &name, size, &how).await)?;
     Ok(0)
 }
@@ -36,7 +37,8 @@ fn with_order(
     make: impl FnOnce(&IoCtx, u64) -> Result<c_int, Errno>,
 ) -> c_int {
     answer(|| {
-        let (io, wanted) = (io.get()?, order.get().unwrap_or(0));
+        let io = io.get()?;
+        let wanted = order.get().unwrap_or(0);
         let done = make(io, u64::try_from(wanted).map_err(|_| Errno::EDOM)?)?;
         if wanted == 0 {
             order.set(Options::default().create(io, None)?.order.into());
@@ -89,7 +91,9 @@ fn clone(
     if options.number(FLATTEN).is_some() {
         return Err(Errno::EINVAL);
     }
-    let (image, snap, name) = (image.str()?.to_owned(), snap.str()?.to_owned(), name.str()?.to_owned());
+    let image = image.str()?.to_owned();
+    let snap = snap.str()?.to_owned();
+    let name = name.str()?.to_owned();
     let like = in_pool(from.get()?, async move |pool| {
         let how = Open { snap: Some(snap.clone()), read_only: true, ..Open::default() };
         let parent = LocalImage::open(&pool, &image, &how).await?;
@@ -99,7 +103,8 @@ fn clone(
     });
     let (like, image, snap) = like?;
     let how = options.create(to, Some(Create { data_pool: None, ..like }))?;
-    let (there, version) = (rbd::on_thread(&to.pool()), options.clone_version(to));
+    let there = rbd::on_thread(&to.pool());
+    let version = options.clone_version(to);
     in_pool(from.get()?, async move |pool| {
         let how_opened = Open { read_only: true, ..Open::default() };
         let parent = LocalImage::open(&pool, &image, &how_opened).await?;
@@ -167,7 +172,8 @@ extern "C" fn rbd_remove(io: Handle<IoCtx>, name: Text) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rbd_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int {
     answer(|| {
-        let (from, to) = (from.str()?.to_owned(), to.str()?.to_owned());
+        let from = from.str()?.to_owned();
+        let to = to.str()?.to_owned();
         in_pool(io.get()?, async move |pool| directory::rename(&pool, &from, &to).await)?;
         Ok(0)
     })

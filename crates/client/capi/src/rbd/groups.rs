@@ -30,7 +30,8 @@ extern "C" fn rbd_group_remove(io: Handle<IoCtx>, name: Text) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_rename(io: Handle<IoCtx>, from: Text, to: Text) -> c_int {
     answer(|| {
-        let (from, to) = (from.str()?.to_owned(), to.str()?.to_owned());
+        let from = from.str()?.to_owned();
+        let to = to.str()?.to_owned();
         in_pool(io.get()?, async move |pool| group::rename(&pool, &from, &to).await).map(|()| 0)
     })
 }
@@ -64,7 +65,8 @@ where
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_image_add(io: Handle<IoCtx>, name: Text, of: Handle<IoCtx>, image: Text) -> c_int {
     answer(|| {
-        let (there, image) = (::rbd::on_thread(&of.get()?.pool()), image.str()?.to_owned());
+        let there = ::rbd::on_thread(&of.get()?.pool());
+        let image = image.str()?.to_owned();
         named(io, name, async move |pool, group| {
             let of = there(pool.rados.clone());
             group::image_add(&pool, &group, &of, &directory::id_of(&of, &image).await?).await
@@ -75,7 +77,8 @@ extern "C" fn rbd_group_image_add(io: Handle<IoCtx>, name: Text, of: Handle<IoCt
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_image_remove(io: Handle<IoCtx>, name: Text, of: Handle<IoCtx>, image: Text) -> c_int {
     answer(|| {
-        let (there, image) = (::rbd::on_thread(&of.get()?.pool()), image.str()?.to_owned());
+        let there = ::rbd::on_thread(&of.get()?.pool());
+        let image = image.str()?.to_owned();
         named(io, name, async move |pool, group| {
             let of = there(pool.rados.clone());
             group::image_remove(&pool, &group, &of, &directory::id_of(&of, &image).await?).await
@@ -91,7 +94,8 @@ extern "C" fn rbd_group_image_remove_by_id(
     id: Text,
 ) -> c_int {
     answer(|| {
-        let (there, id) = (::rbd::on_thread(&of.get()?.pool()), id.str()?.to_owned());
+        let there = ::rbd::on_thread(&of.get()?.pool());
+        let id = id.str()?.to_owned();
         named(io, name, async move |pool, group| {
             group::image_remove(&pool, &group, &there(pool.rados.clone()), &id).await
         })?;
@@ -203,7 +207,8 @@ extern "C" fn rbd_group_snap_remove(io: Handle<IoCtx>, name: Text, snap: Text) -
 #[unsafe(no_mangle)]
 extern "C" fn rbd_group_snap_rename(io: Handle<IoCtx>, name: Text, from: Text, to: Text) -> c_int {
     answer(|| {
-        let (from, to) = (from.str()?.to_owned(), to.str()?.to_owned());
+        let from = from.str()?.to_owned();
+        let to = to.str()?.to_owned();
         named(io, name, async move |pool, group| group::snap_rename(&pool, &group, &from, &to).await)?;
         Ok(0)
     })

@@ -92,12 +92,15 @@ fn open(
     done: Option<Handle<Completion>>,
 ) -> c_int {
     answer(|| {
-        let (io, which, out) = (io.get()?, which?, out.needed()?);
+        let io = io.get()?;
+        let which = which?;
+        let out = out.needed()?;
         let snap = match snap.given() {
             Some(name) if !name.is_empty() => Some(snap.str()?.to_owned()),
             _ => None,
         };
-        let (client, pool) = (io.client.clone(), io.pool());
+        let client = io.client.clone();
+        let pool = io.pool();
         let how = Open { snap, snap_id: None, read_only, cache: true };
         let cluster = pool.rados.clone();
         let opener = client.clone();
@@ -211,7 +214,8 @@ extern "C" fn rbd_close(image: Handle<Opened>) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_close(image: Handle<Opened>, c: Handle<Completion>) -> c_int {
     answer(|| {
-        let (opened, c) = (image.close().ok_or(Errno::EINVAL)?, c.share()?);
+        let opened = image.close().ok_or(Errno::EINVAL)?;
+        let c = c.share()?;
         opened.update_watchers.clear();
         let image = opened.image.clone();
         image.resident().post(move |i| {

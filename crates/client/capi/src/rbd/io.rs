@@ -58,7 +58,8 @@ impl Target {
             Target::Many(all) => {
                 let mut start = 0;
                 for v in all {
-                    let (a, b) = (from.max(start), to.min(start + v.len));
+                    let a = from.max(start);
+                    let b = to.min(start + v.len);
                     if a < b {
                         f(v.base.at(a - start), a - from, b - a)?;
                     }
@@ -106,8 +107,10 @@ fn begin(
     work: impl FnOnce(LocalImage, Done) + Send + 'static,
 ) -> c_int {
     answer(|| {
-        let (image, c) = (image.share()?, c.share()?);
-        let (resident, timed) = (image.image.resident().clone(), image.begin(kind, length));
+        let image = image.share()?;
+        let c = c.share()?;
+        let resident = image.image.resident().clone();
+        let timed = image.begin(kind, length);
         resident.post(move |i| {
             let local = i.pool().rados.clone();
             work(i, Done { local, image, c, timed });
@@ -278,7 +281,8 @@ extern "C" fn rbd_aio_compare_and_write(
     _hints: c_int,
 ) -> isize {
     answer(|| {
-        let (expected, bytes) = (expected.copy(len)?, buf.copy(len)?);
+        let expected = expected.copy(len)?;
+        let bytes = buf.copy(len)?;
         let work = move |i: LocalImage| compare(i, offset, expected, bytes, differs);
         Ok(begin_task(image, c, (Kind::Compare, len as u64), work) as isize)
     })
@@ -303,7 +307,8 @@ async fn zeroes(image: LocalImage, offset: u64, len: u64, flags: c_int) -> Resul
     if flags & THICK == 0 {
         return image.write_zeroes(offset, len).await;
     }
-    let (step, mut at) = (4 << 20, 0);
+    let step = 4 << 20;
+    let mut at = 0;
     while at < len {
         let n = step.min(len - at);
         image.write(offset + at, Bytes::from(vec![0; n as usize])).await?;
@@ -427,7 +432,8 @@ extern "C" fn rbd_compare_and_write(
     _hints: c_int,
 ) -> isize {
     answer(|| {
-        let (expected, bytes) = (expected.copy(len)?, buf.copy(len)?);
+        let expected = expected.copy(len)?;
+        let bytes = buf.copy(len)?;
         let image = image.get()?;
         let _timed = image.begin(Kind::Compare, len as u64);
         image.wait(move |i| compare(i, offset, expected, bytes, differs))?;
@@ -541,7 +547,9 @@ type Take = extern "C" fn(u64, usize, Input, *mut c_void) -> c_int;
 #[unsafe(no_mangle)]
 extern "C" fn rbd_read_iterate(image: Handle<Opened>, offset: u64, len: usize, take: Take, arg: Arg) -> i64 {
     answer(|| {
-        let (image, mut done, len) = (image.get()?, 0, len as u64);
+        let image = image.get()?;
+        let mut done = 0;
+        let len = len as u64;
         while done < len {
             let step = (len - done).min(4 << 20);
             let bytes = match image.wait(async move |i| i.read(offset + done, step).await) {

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn a_list_that_is_too_long_says_how_long_it_is() {
-        let (to, n) = (Given::array::<Named>(2), Given::array::<usize>(1));
+        let to = Given::array::<Named>(2);
+        let n = Given::array::<usize>(1);
         to.set(Named { name: Given::NONE, number: 7 });
         n.set(2);
         let record = |number: &u64| Named { name: Given::text(b"x"), number: *number };

@@ -105,7 +105,8 @@ extern "C" fn rbd_lock_exclusive(image: Handle<Opened>, cookie: Text) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rbd_lock_shared(image: Handle<Opened>, cookie: Text, tag: Text) -> c_int {
     answer(|| {
-        let (cookie, tag) = (cookie.str()?.to_owned(), tag.str()?.to_owned());
+        let cookie = cookie.str()?.to_owned();
+        let tag = tag.str()?.to_owned();
         image.get()?.wait(async move |i| i.lock_by_hand(&cookie, Some(&tag)).await).map(|()| 0)
     })
 }
@@ -120,7 +121,8 @@ extern "C" fn rbd_unlock(image: Handle<Opened>, cookie: Text) -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn rbd_break_lock(image: Handle<Opened>, client: Text, cookie: Text) -> c_int {
     answer(|| {
-        let (client, cookie) = (entity(client.str()?)?, cookie.str()?.to_owned());
+        let client = entity(client.str()?)?;
+        let cookie = cookie.str()?.to_owned();
         image.get()?.wait(async move |i| i.break_lock(client, &cookie).await).map(|()| 0)
     })
 }

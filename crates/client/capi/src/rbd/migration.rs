@@ -36,11 +36,15 @@ extern "C" fn rbd_migration_prepare(
     options: Owned<Options>,
 ) -> c_int {
     answer(|| {
-        let (io, to, options) = (io.get()?, to.get()?, Options::of(&options)?);
-        let (name, to_name) = (name.str()?.to_owned(), to_name.str()?.to_owned());
+        let io = io.get()?;
+        let to = to.get()?;
+        let options = Options::of(&options)?;
+        let name = name.str()?.to_owned();
+        let to_name = to_name.str()?.to_owned();
         let source = name.clone();
         let like = in_pool(io, async move |pool| Ok(migration::like(&pool, &source).await?))?;
-        let (how, flatten) = (options.create(to, Some(like))?, options.number(FLATTEN).unwrap_or(0) != 0);
+        let how = options.create(to, Some(like))?;
+        let flatten = options.number(FLATTEN).unwrap_or(0) != 0;
         let there = ::rbd::on_thread(&to.pool());
         in_pool(io, async move |pool| {
             migration::prepare(&pool, &name, &there(pool.rados.clone()), &to_name, &how, flatten).await?;
@@ -78,7 +82,8 @@ extern "C" fn rbd_migration_status(io: Handle<IoCtx>, name: Text, out: Out<Statu
         if size != size_of::<Status>() {
             return Err(Errno::ERANGE);
         }
-        let (name, out) = (name.str()?.to_owned(), out.needed()?);
+        let name = name.str()?.to_owned();
+        let out = out.needed()?;
         let found = in_pool(io.get()?, async move |pool| Ok(migration::status(&pool, &name).await?))?;
         out.set(Status {
             source_pool: found.source.pool,

@@ -149,7 +149,8 @@ where
     F: Future<Output = Result<T, Errno>> + 'static,
 {
     answer(|| {
-        let (opened, out) = (image.share()?, out?);
+        let opened = image.share()?;
+        let out = out?;
         let Some(completion) = completion else {
             out.set(opened.wait(work)?.into());
             return Ok(0);
@@ -337,7 +338,8 @@ impl Page {
     ) -> c_int {
         let Page(after, max, ids, count) = self;
         answer(|| {
-            let (after, count) = (after.str()?.to_owned(), count.needed()?);
+            let after = after.str()?.to_owned();
+            let count = count.needed()?;
             let found = in_pool(io.get()?, async move |pool| {
                 let mut found = Vec::new();
                 for (id, global) in pool::images(&pool).await?.into_iter().filter(|(id, _)| *id > after) {

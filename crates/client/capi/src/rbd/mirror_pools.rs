@@ -61,7 +61,8 @@ extern "C" fn rbd_mirror_peer_bootstrap_create(io: Handle<IoCtx>, to: OutBuffer,
 #[unsafe(no_mangle)]
 extern "C" fn rbd_mirror_peer_bootstrap_import(io: Handle<IoCtx>, direction: c_uint, token: Text) -> c_int {
     answer(|| {
-        let (direction, token) = (numbered(direction, Direction::of)?, token.str()?.to_owned());
+        let direction = numbered(direction, Direction::of)?;
+        let token = token.str()?.to_owned();
         in_pool(io.get()?, async move |pool| Ok(mirror::import(&pool, &token, direction).await?)).map(|()| 0)
     })
 }
@@ -81,7 +82,8 @@ extern "C" fn rbd_mirror_peer_site_add(
             return Err(Errno::E2BIG);
         }
         let direction = numbered(direction, Direction::of)?;
-        let (site, client) = (site.str()?.to_owned(), client.str()?.to_owned());
+        let site = site.str()?.to_owned();
+        let client = client.str()?.to_owned();
         let add = async move |pool| Ok(pool::add_peer(&pool, &site, &client, direction).await?);
         to.fill_text(size, in_pool(io.get()?, add)?.as_bytes()).map(|()| 0)
     })
@@ -99,7 +101,8 @@ extern "C" fn rbd_mirror_peer_add(
 
 fn change(io: Handle<IoCtx>, uuid: &Text, change: Result<PeerChange, Errno>) -> c_int {
     answer(|| {
-        let (uuid, change) = (uuid.str()?.to_owned(), change?);
+        let uuid = uuid.str()?.to_owned();
+        let change = change?;
         in_pool(io.get()?, async move |pool| pool::change_peer(&pool, &uuid, change).await).map(|()| 0)
     })
 }
@@ -151,8 +154,8 @@ extern "C" fn rbd_mirror_peer_site_set_attributes(
     count: usize,
 ) -> c_int {
     answer(|| {
-        let (uuid, all) =
-            (uuid.str()?.to_owned(), keys.row(count)?.into_iter().zip(values.row(count)?).collect());
+        let uuid = uuid.str()?.to_owned();
+        let all = keys.row(count)?.into_iter().zip(values.row(count)?).collect();
         in_pool(io.get()?, async move |pool| site::set_attributes(&pool, &uuid, &all).await).map(|()| 0)
     })
 }

@@ -80,7 +80,8 @@ impl Options {
         if features & !feature::ALL != 0 {
             return Err(Errno::ENOSYS);
         }
-        let (on, off) = (self.number(FEATURES_SET).unwrap_or(0), self.number(FEATURES_CLEAR).unwrap_or(0));
+        let on = self.number(FEATURES_SET).unwrap_or(0);
+        let off = self.number(FEATURES_CLEAR).unwrap_or(0);
         // A new size of the objects has the default stripes.
         let given = |option| self.number(option).filter(|n| *n != 0);
         let (stripe_unit, stripe_count) = match given(ORDER) {

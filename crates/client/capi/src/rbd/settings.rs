@@ -46,7 +46,8 @@ extern "C" fn rbd_metadata_get(image: Handle<Opened>, key: Text, to: OutBuffer, 
 #[unsafe(no_mangle)]
 extern "C" fn rbd_metadata_set(image: Handle<Opened>, key: Text, value: Text) -> c_int {
     answer(|| {
-        let (key, value) = (key.str()?.to_owned(), value.str()?.to_owned());
+        let key = key.str()?.to_owned();
+        let value = value.str()?.to_owned();
         overrides::check(&key, &value, true)?;
         image.get()?.wait(async move |i| i.metadata_set(&key, value.as_bytes()).await).map(|()| 0)
     })
@@ -98,7 +99,9 @@ extern "C" fn rbd_pool_metadata_get(io: Handle<IoCtx>, key: Text, to: OutBuffer,
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_metadata_set(io: Handle<IoCtx>, key: Text, value: Text) -> c_int {
     answer(|| {
-        let (io, key, value) = (io.get()?, key.str()?.to_owned(), value.str()?.to_owned());
+        let io = io.get()?;
+        let key = key.str()?.to_owned();
+        let value = value.str()?.to_owned();
         let is_option = overrides::check(&key, &value, false)?;
         let set = async move |pool| metadata::set(&pool, names::INFO, &key, value.as_bytes()).await;
         in_pool(io, set)?;
@@ -108,7 +111,8 @@ extern "C" fn rbd_pool_metadata_set(io: Handle<IoCtx>, key: Text, value: Text) -
 #[unsafe(no_mangle)]
 extern "C" fn rbd_pool_metadata_remove(io: Handle<IoCtx>, key: Text) -> c_int {
     answer(|| {
-        let (io, key) = (io.get()?, key.str()?.to_owned());
+        let io = io.get()?;
+        let key = key.str()?.to_owned();
         let is_option = key.starts_with(PREFIX);
         in_pool(io, async move |pool| metadata::remove(&pool, names::INFO, &key).await)?;
         if is_option { tell_clients(io) } else { Ok(0) }

@@ -36,7 +36,8 @@ fn entry(id: &str, of: &TrashImage) -> Entry {
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_move(io: Handle<IoCtx>, name: Text, delay: u64) -> c_int {
     answer(|| {
-        let (name, delay) = (name.str()?.to_owned(), Duration::from_secs(delay));
+        let name = name.str()?.to_owned();
+        let delay = Duration::from_secs(delay);
         in_pool(io.get()?, async move |pool| directory::trash_move(&pool, &name, delay).await)?;
         Ok(0)
     })
@@ -44,7 +45,8 @@ extern "C" fn rbd_trash_move(io: Handle<IoCtx>, name: Text, delay: u64) -> c_int
 #[unsafe(no_mangle)]
 extern "C" fn rbd_trash_restore(io: Handle<IoCtx>, id: Text, name: Text) -> c_int {
     answer(|| {
-        let (id, name) = (id.str()?.to_owned(), name.str()?.to_owned());
+        let id = id.str()?.to_owned();
+        let name = name.str()?.to_owned();
         in_pool(io.get()?, async move |pool| directory::trash_restore(&pool, &id, &name).await)?;
         Ok(0)
     })

@@ -14,7 +14,9 @@ extern "C" fn rbd_update_watch(
     arg: Arg,
 ) -> c_int {
     answer(|| {
-        let (image, out, callback) = (image.get()?, handle.needed()?, callback.ok_or(Errno::EINVAL)?);
+        let image = image.get()?;
+        let out = handle.needed()?;
+        let callback = callback.ok_or(Errno::EINVAL)?;
         check_wait(&image.pool.rados)?;
         let watchers = image.update_watchers.clone();
         let handle = watchers.add(callback, arg);

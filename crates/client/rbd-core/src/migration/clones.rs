@@ -67,7 +67,8 @@ async fn move_clone<R: Host>(
     to: (&Image<R>, SnapId),
 ) -> Result<(), Errno> {
     let pool = Pool { id: PoolId(child.pool), nspace: child.namespace.clone().into(), ..to.0.pool().clone() };
-    let (old, new) = (as_parent(from)?, as_parent(to)?);
+    let old = as_parent(from)?;
+    let new = as_parent(to)?;
     let header = Header::load(&pool, &child.image_id, true).await?;
     let is_v1 = header.op_features & op_feature::CLONE_CHILD == 0;
     let list = async |(image, snap): (&Image<R>, SnapId), v1_method: &str, method: &str| {

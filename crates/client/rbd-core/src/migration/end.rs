@@ -162,9 +162,11 @@ async fn revert<R: Host>(
 ) -> Result<(), Errno> {
     // This shuts out a writer that only seems dead.
     drop(target.alone().await?);
-    let (layout, size) = (target.header().layout, target.size());
+    let layout = target.header().layout;
+    let size = target.size();
     source.resize(size, true, |_, _| ()).await?;
-    let (done, all) = (Cell::new(0), layout.objects(size));
+    let done = Cell::new(0);
+    let all = layout.objects(size);
     let work = async |object| {
         let unchanged = match target.migration_source_of(object) {
             Some(from) if !target.is_complete(&from, object).await? => {
@@ -191,12 +193,13 @@ async fn revert_range<R: Host>(
     offset: u64,
     length: u64,
 ) -> Result<(), Errno> {
-    let (old, new) =
-        (source.read_pieces(offset, length).await?.0, target.read_pieces(offset, length).await?.0);
+    let old = source.read_pieces(offset, length).await?.0;
+    let new = target.read_pieces(offset, length).await?.0;
     if old.is_empty() && new.is_empty() {
         return Ok(());
     }
-    let (old, new) = (join(old, length), join(new, length));
+    let old = join(old, length);
+    let new = join(new, length);
     for (start, end, is_zero) in changed_runs(&old, &new) {
         match is_zero {
             true => source.write_zeroes(offset + start as u64, (end - start) as u64).await?,
@@ -238,7 +241,8 @@ pub(super) async fn remove_content<R: Host>(
     if largest_snap > 0 {
         let _alone = target.alone().await?;
         target.forget_map();
-        let (layout, size) = (target.header().layout, target.size());
+        let layout = target.header().layout;
+        let size = target.size();
         target.remove_all(layout.objects(size)..layout.objects(largest_snap), &|_, _| ()).await?;
     }
     target.remove_data(progress).await

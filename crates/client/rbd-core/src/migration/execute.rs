@@ -41,7 +41,8 @@ pub async fn execute<R: Host>(pool: &Pool<R>, name: &str, progress: impl Fn(u64,
         pair.target.set_state(state, description).await
     };
     set_state(State::Executing, "").await?;
-    let (percent, changed) = (Cell::new(0), Signal::default());
+    let percent = Cell::new(0);
+    let changed = Signal::default();
     let step = |done: u64, all: u64| {
         progress(done, all);
         percent.set(done.saturating_mul(100).checked_div(all).unwrap_or(0));
@@ -94,7 +95,8 @@ impl<R: Host> Image<R> {
     pub(crate) async fn pull_all(&self, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
         // (The notify of `prepare` or an abort may have been missed.)
         self.reload().await?;
-        let (done, all) = (Cell::new(0), self.migration_source().map_or(0, |source| source.objects));
+        let done = Cell::new(0);
+        let all = self.migration_source().map_or(0, |source| source.objects);
         let work = async |object| {
             let _pass = self.reading().await?;
             if !self.may_write_now() {
@@ -112,7 +114,8 @@ impl<R: Host> Image<R> {
 
     /// Asks the lock's owner to do that, and waits for its result.
     async fn request_migrate(&self, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
-        let (owner, restart) = (&self.0.owner, Errno::new(ERESTART));
+        let owner = &self.0.owner;
+        let restart = Errno::new(ERESTART);
         let id = RequestId { client: self.client_id(), request: self.rados().random() };
         let releases = owner.releases.get();
         let mut last = Request { id, progress: (0, 0), result: None };

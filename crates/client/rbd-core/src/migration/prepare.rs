@@ -109,8 +109,8 @@ async fn mark_source<R: Host>(pair: &mut Pair<R>, how: &Create, flatten: bool) -
     }
     directory::plan(&target.pool, how)?;
     source.check_unused(0).await?;
-    let (spec, image) =
-        (record(Role::Source, target, flatten)?, Image::open_for_migration(&source.pool, &source.id).await?);
+    let spec = record(Role::Source, target, flatten)?;
+    let image = Image::open_for_migration(&source.pool, &source.id).await?;
     let mark = async {
         // A former writer that only seems dead is shut out by this.
         if image.header().has(feature::EXCLUSIVE_LOCK) {
@@ -145,7 +145,8 @@ async fn check_source<R: Host>(
         let reason = "the image has snapshots of a group, or removed ones that clones still use";
         return refuse(Errno::EBUSY, reason);
     }
-    let (mut has_clones, mut has_v1_clones) = (false, false);
+    let mut has_clones = false;
+    let mut has_v1_clones = false;
     for snap in header.snaps.values() {
         let clones = source.children(snap.info.id).await?.len();
         has_clones |= clones > 0;

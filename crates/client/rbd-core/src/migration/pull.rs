@@ -90,10 +90,12 @@ impl<R: Host> Image<R> {
         object: u64,
     ) -> Result<Vec<History>, Errno> {
         let state = &source.states[0];
-        let (ours, theirs) = (self.header().layout, state.header().layout);
+        let ours = self.header().layout;
+        let theirs = state.header().layout;
         let ranges = ours.ranges(object, 0, ours.object_size());
         let extents = ranges.into_iter().flat_map(|(offset, _, length)| theirs.extents(offset, length));
-        let (data, mut histories) = (state.0.data.borrow().clone(), Vec::new());
+        let data = state.0.data.borrow().clone();
+        let mut histories = Vec::new();
         for object in extents.map(|x| x.object).collect::<BTreeSet<u64>>() {
             match data.clones(state.object_name(object)).await {
                 Ok(history) => histories.push(history),
@@ -111,13 +113,16 @@ impl<R: Host> Image<R> {
         histories: &[History],
         for_write: bool,
     ) -> Result<bool, Errno> {
-        let (header, last) = (self.header(), source.spec.last_snap());
+        let header = self.header();
+        let last = source.spec.last_snap();
         let length = header.layout.object_size();
         let x = Extent { object, offset: 0, length, at: 0 };
         let start = header.layout.ranges(object, 0, 1)[0].0;
         // The object after the states so far; `None` while it does not exist.
         let mut stored: Option<Bytes> = None;
-        let (mut origin, mut seq, mut is_dirty) = (None, SnapId(0), false);
+        let mut origin = None;
+        let mut seq = SnapId(0);
+        let mut is_dirty = false;
         for state in &source.states {
             let is_head = state.snap() == SnapId::HEAD;
             // The target's states that show this one.

@@ -45,7 +45,8 @@ impl<R: Host> Image<R> {
             }
             _ => None,
         };
-        let (mut states, mut objects) = (Vec::new(), 0);
+        let mut states = Vec::new();
+        let mut objects = 0;
         let how = Open { read_only: true, ..Open::default() };
         for snap in snaps() {
             objects = objects.max(target.layout.objects(header.size_at(snap)?));
@@ -112,7 +113,8 @@ impl<R: Host> Image<R> {
 
     /// Bytes of the source's present state that the target's, or a snapshot since `prepare`, still shows.
     pub(crate) fn source_overlap(&self, source: &MigrationSource<R>, snap: SnapId) -> u64 {
-        let (header, last) = (self.header(), source.spec.last_snap());
+        let header = self.header();
+        let last = source.spec.last_snap();
         let since = header.snaps.keys().copied().chain([SnapId::HEAD]).filter(|s| last < *s && *s <= snap);
         since.filter_map(|s| header.size_at(s).ok()).fold(source.spec.overlap, u64::min)
     }

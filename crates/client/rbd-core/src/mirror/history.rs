@@ -156,7 +156,8 @@ mod tests {
     const NAMES: Names<'static> = Names { local: "here", remote: "there", peer: "us" };
 
     fn snap(id: u64, state: SnapState, copy_of: (&str, u64)) -> MirrorSnap {
-        let (primary_uuid, primary_snap) = (copy_of.0.to_owned(), copy_of.1);
+        let primary_uuid = copy_of.0.to_owned();
+        let primary_snap = copy_of.1;
         let peers = ["us".to_owned()].into();
         let fields =
             MirrorNamespace { complete: true, peers, primary_uuid, primary_snap, ..Default::default() };

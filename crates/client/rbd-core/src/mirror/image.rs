@@ -157,7 +157,8 @@ impl<R: Host> Image<R> {
 
     /// Removes what no peer needs of the snapshots before `newest`.
     async fn prune_originals(&self, newest: SnapId) -> Result<(), Errno> {
-        let (peers, option) = (pool::targets(self.pool()).await?, "rbd_mirroring_max_mirroring_snapshots");
+        let peers = pool::targets(self.pool()).await?;
+        let option = "rbd_mirroring_max_mirroring_snapshots";
         let own = self.0.own_options.borrow().get(option).cloned();
         let max = own.unwrap_or_else(|| self.rados().option(option)).parse().unwrap_or(0);
         for (snap, peer) in history::surplus(&self.header().mirror_snaps(), &peers, max) {
@@ -173,7 +174,8 @@ impl<R: Host> Image<R> {
     /// Lets peers copy the image, and takes its first mirror snapshot.
     pub async fn mirror_enable(&self, mode: ImageMode) -> Result<(), Error> {
         self.reload().await?;
-        let (header, pool) = (self.header(), self.pool());
+        let header = self.header();
+        let pool = self.pool();
         match self.mirror().await? {
             Some(old) if old.is(ImageState::Enabled) && old.mode == mode as u8 => return Ok(()),
             Some(old) if old.is(ImageState::Enabled) => {
@@ -256,7 +258,8 @@ impl<R: Host> Image<R> {
 
     /// Closes the image to writers, so that another site can be promoted without loss.
     pub async fn mirror_demote(&self) -> Result<(), Error> {
-        let (mirror, _operating) = (self.enabled_mirror().await?, self.operate());
+        let mirror = self.enabled_mirror().await?;
+        let _operating = self.operate();
         let last = self.header().mirror_snaps().pop();
         let is_interrupted =
             |last: MirrorSnap| last.is_original() && !(last.is_demoted() && last.fields.complete);
@@ -277,7 +280,8 @@ impl<R: Host> Image<R> {
 
     /// Opens the image to writers. Without `force`, the other site's demotion must have arrived.
     pub async fn mirror_promote(&self, force: bool) -> Result<(), Error> {
-        let (mirror, _operating) = (self.enabled_mirror().await?, self.operate());
+        let mirror = self.enabled_mirror().await?;
+        let _operating = self.operate();
         let snaps = self.header().mirror_snaps();
         let is_free = |base: &MirrorSnap| base.is_demoted() || base.is_original();
         match history::base(&snaps) {
@@ -300,7 +304,8 @@ impl<R: Host> Image<R> {
         self.reload().await?;
         let is_at_rest = |last: MirrorSnap| last.fields.complete && (last.is_demoted() || last.is_original());
         if !self.header().mirror_snaps().pop().is_some_and(is_at_rest) {
-            let (state, primary_snap) = (SnapState::NonPrimary as u8, SnapId::HEAD.0);
+            let state = SnapState::NonPrimary as u8;
+            let primary_snap = SnapId::HEAD.0;
             let orphan = MirrorNamespace { state, complete: true, primary_snap, ..Default::default() };
             self.take_mirror_snap(&mirror.global_id, &orphan).await?;
             drop(alone);

@@ -130,8 +130,8 @@ impl<R: Host> Link<R> {
         let local = Pool { id, ..self.local.in_namespace(parent.namespace.clone()) };
         let global = pool::image(&remote, &parent.image_id).await?.ok_or(missing)?.global_id;
         let (id, _) = pool::find(&local, &global).await?.ok_or(missing)?;
-        let (header, original) =
-            (Header::load(&local, &id, true).await?, Header::load(&remote, &parent.image_id, true).await?);
+        let header = Header::load(&local, &id, true).await?;
+        let original = Header::load(&remote, &parent.image_id, true).await?;
         let snaps = header.mirror_snaps();
         let base = history::base(&snaps).ok_or(missing)?;
         // A name alone could be that of an older snapshot, which the parent's next transfer removes.
@@ -145,7 +145,8 @@ impl<R: Host> Link<R> {
 
     /// Makes an empty copy. It is listed first, so that the next call finds what a crash leaves.
     async fn create(&self, original: &Original, first: &MirrorSnap) -> Result<String, Error> {
-        let (local, header) = (&self.local, &original.header);
+        let local = &self.local;
+        let header = &original.header;
         let name = Settings::load(&self.remote, &original.id, first.id).await?.name;
         match directory::id_of(local, &name).await {
             Ok(_) => return refuse(Errno::EEXIST, "another image has its name at this site"),
@@ -334,8 +335,11 @@ impl<R: Host> Link<R> {
             None => self.create(&original, target).await?,
         };
         let transfer = async |copy: &Image<R>| {
-            let (remote, remote_id, remote_uuid) = (&self.remote, &original.id, &self.remote_uuid);
-            let (from, peer) = (at.from, &self.peer);
+            let remote = &self.remote;
+            let remote_id = &original.id;
+            let remote_uuid = &self.remote_uuid;
+            let from = at.from;
+            let peer = &self.peer;
             let transfer = Transfer {
                 copy,
                 remote,

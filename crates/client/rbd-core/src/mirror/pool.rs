@@ -97,7 +97,9 @@ pub async fn add_peer<R: Rados>(
     if peers(pool).await?.iter().any(|peer| peer.is_source() && peer.site != site) {
         return refuse(Errno::EINVAL, "a pool receives from one peer only");
     }
-    let (uuid, site, client) = (new_uuid(&pool.rados), site.to_owned(), client.to_owned());
+    let uuid = new_uuid(&pool.rados);
+    let site = site.to_owned();
+    let client = client.to_owned();
     let peer = Peer { uuid, site, client, direction: direction as u8, ..Peer::default() };
     set(pool, "mirror_peer_add", |e| e.put(&peer)).await?;
     Ok(peer.uuid)
@@ -150,7 +152,8 @@ pub(super) async fn ping<R: Rados>(remote: &Pool<R>, site: &str, uuid: &str) -> 
 pub async fn images<R: Rados>(pool: &Pool<R>) -> Result<BTreeMap<String, String>, Errno> {
     let mut all: BTreeMap<String, String> = BTreeMap::new();
     loop {
-        let (after, before) = (all.keys().next_back().cloned().unwrap_or_default(), all.len());
+        let after = all.keys().next_back().cloned().unwrap_or_default();
+        let before = all.len();
         let page: Option<BTreeMap<_, _>> = get(pool, "mirror_image_list", |e| e.put(&(after, PAGE))).await?;
         all.extend(page.unwrap_or_default());
         if all.len() - before < PAGE as usize {

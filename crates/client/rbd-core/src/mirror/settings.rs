@@ -68,7 +68,8 @@ impl Encode for Settings {
 impl Decode for Settings {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (_, mut d) = d.open("ImageState", 1)?;
-        let (name, features) = (d.string()?, d.u64()?);
+        let name = d.string()?;
+        let features = d.u64()?;
         let snap_limit = Some(d.u64()?).filter(|limit| *limit != u64::MAX);
         Ok(Settings { name, features, snap_limit, snaps: d.get()?, metadata: d.get()? })
     }
@@ -117,7 +118,8 @@ impl Settings {
 
 impl<R: Host> Image<R> {
     pub(super) async fn present_settings(&self) -> Result<Settings, Errno> {
-        let (header, mut metadata) = (self.header(), self.metadata().await?);
+        let header = self.header();
+        let mut metadata = self.metadata().await?;
         metadata.retain(|key, _| !key.starts_with(INTERNAL));
         let of_users = header.snaps.values().filter(|snap| snap.info.namespace.kind == snap_ns::USER);
         let snaps = of_users.map(|snap| {

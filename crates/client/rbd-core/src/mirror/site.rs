@@ -109,8 +109,8 @@ impl Token {
         };
         let known = get(rados, PEER_USER).await?;
         let client_id = known.clone().unwrap_or_else(|| DEFAULT_USER.to_owned());
-        let (entity, caps) =
-            (format!("client.{client_id}"), ["mon", "profile rbd-mirror-peer", "osd", "profile rbd"]);
+        let entity = format!("client.{client_id}");
+        let caps = ["mon", "profile rbd-mirror-peer", "osd", "profile rbd"];
         let user =
             run(json!({"prefix": "auth get-or-create", "entity": entity, "caps": caps, "format": "json"}));
         let key = user.await?[0]["key"].as_str().ok_or(Errno::EIO)?.to_owned();
@@ -131,7 +131,8 @@ impl Token {
 
     /// Makes the site of this token a peer of `pool`, or renews what the pool knows of it.
     async fn enter<R: Rados>(&self, pool: &Pool<R>, site: &str, direction: Direction) -> Result<(), Error> {
-        let (client, peers) = (format!("client.{}", self.client_id), pool::peers(pool).await?);
+        let client = format!("client.{}", self.client_id);
+        let peers = pool::peers(pool).await?;
         let uuid = match peers.into_iter().find(|peer| peer.site == site || peer.site == self.fsid) {
             None => pool::add_peer(pool, site, &client, direction).await?,
             Some(peer) => {
@@ -155,7 +156,8 @@ impl Token {
         remote: &Pool<R>,
         direction: Direction,
     ) -> Result<(), Error> {
-        let (local_name, remote_name) = (name(&local.rados).await?, name(&remote.rados).await?);
+        let local_name = name(&local.rados).await?;
+        let remote_name = name(&remote.rados).await?;
         if direction == Direction::Tx {
             return refuse(Errno::EINVAL, "the direction must be rx-only or rx-tx");
         } else if self.fsid == local.rados.map().fsid.to_string() {

@@ -128,7 +128,8 @@ impl<R: Host> Transfer<'_, R> {
 
     /// Stores the progress. EAGAIN if what was read since the last time may have been going away.
     async fn save(&self, progress: &Progress, source: &Image<R>) -> Result<(), Errno> {
-        let (now, to) = (Header::load(self.remote, self.remote_id, true).await?, source.snap());
+        let now = Header::load(self.remote, self.remote_id, true).await?;
+        let to = source.snap();
         let is_intact = [progress.from, to.0].iter().all(|snap| self.is_intact(&now, SnapId(*snap)));
         if !is_intact || now.overlap_at(to) != source.header().overlap_at(to) {
             self.forget().await?;
@@ -168,8 +169,10 @@ impl<R: Host> Transfer<'_, R> {
 
     /// Goes on with an interrupted transfer, or undoes it. `None` if there is no state to go back to.
     async fn begin(&self, settings: &Settings) -> Result<Option<Progress>, Errno> {
-        let (snaps, from) = (self.copy.header().mirror_snaps(), self.from.map_or(0, |from| from.id.0));
-        let (base, marker) = (history::base(&snaps), history::unfinished(&snaps).map(|marker| marker.id));
+        let snaps = self.copy.header().mirror_snaps();
+        let from = self.from.map_or(0, |from| from.id.0);
+        let base = history::base(&snaps);
+        let marker = history::unfinished(&snaps).map(|marker| marker.id);
         let snaps = self.known_snaps(settings);
         let mut fresh = Progress { target: self.target.id.0, from, to: from, snaps, ..Default::default() };
         if let Some(marker) = marker {
@@ -229,10 +232,12 @@ impl<R: Host> Transfer<'_, R> {
         object: u64,
         maps: &[Option<BitVector>; 2],
     ) -> Result<Ranges, Errno> {
-        let (header, to) = (source.header(), source.snap());
+        let header = source.header();
+        let to = source.snap();
         let whole = vec![(0, header.layout.object_size(), true)];
         // A clone that was shrunk has lost its parent's bytes there, and no object tells of it.
-        let (kept, was) = (header.overlap_at(to), header.overlap_at(from));
+        let kept = header.overlap_at(to);
+        let was = header.overlap_at(from);
         let period = header.layout.object_size() * header.layout.stripe().1;
         if kept < was && object >= header.layout.objects(kept - kept % period) {
             return Ok(whole);
@@ -262,7 +267,8 @@ impl<R: Host> Transfer<'_, R> {
         ranges: Ranges,
         is_blank: bool,
     ) -> Result<(), Errno> {
-        let (layout, size) = (source.header().layout, source.size());
+        let layout = source.header().layout;
+        let size = source.size();
         let parts = ranges.into_iter().flat_map(|(start, length, _)| layout.ranges(object, start, length));
         for (offset, _, length) in parts.filter(|(offset, ..)| *offset < size) {
             let bytes = source.read(offset, length.min(size - offset)).await?;
@@ -280,8 +286,12 @@ impl<R: Host> Transfer<'_, R> {
 
     /// Makes the copy's bytes those of the snapshot that `source` reads.
     async fn copy_state(&self, source: &Image<R>, progress: &mut Progress) -> Result<(), Errno> {
-        let (copy, header, from, to) = (self.copy, source.header(), SnapId(progress.from), source.snap());
-        let (overlap, own_overlap) = (header.overlap_at(to), copy.header().overlap_at(SnapId::HEAD));
+        let copy = self.copy;
+        let header = source.header();
+        let from = SnapId(progress.from);
+        let to = source.snap();
+        let overlap = header.overlap_at(to);
+        let own_overlap = copy.header().overlap_at(SnapId::HEAD);
         if copy.size() != source.size() || overlap < own_overlap {
             self.mark(progress).await?;
             if (1..own_overlap).contains(&overlap) {
@@ -289,13 +299,13 @@ impl<R: Host> Transfer<'_, R> {
             }
             copy.resize(source.size(), true, |_, _| ()).await?;
         }
-        let (maps, all) = (
-            [object_map(source, from).await, object_map(source, to).await],
-            header.layout.objects(source.size()),
-        );
-        let (is_blank, mut saved) = (from == SnapId(0) && own_overlap == 0, copy.rados().now());
+        let maps = [object_map(source, from).await, object_map(source, to).await];
+        let all = header.layout.objects(source.size());
+        let is_blank = from == SnapId(0) && own_overlap == 0;
+        let mut saved = copy.rados().now();
         while progress.objects < all {
-            let (window, mut changed) = (progress.objects..all.min(progress.objects + WINDOW), Vec::new());
+            let window = progress.objects..all.min(progress.objects + WINDOW);
+            let mut changed = Vec::new();
             let changes_of = async |object| Ok((object, self.changes(source, from, object, &maps).await?));
             in_order(AT_ONCE, window.clone(), &changes_of, |(object, ranges): (u64, Ranges)| {
                 changed.extend((!ranges.is_empty()).then_some((object, ranges)));
@@ -323,7 +333,8 @@ impl<R: Host> Transfer<'_, R> {
     }
 
     async fn apply_settings(&self, desired: &Settings) -> Result<(), Errno> {
-        let (copy, present) = (self.copy, self.copy.present_settings().await?);
+        let copy = self.copy;
+        let present = self.copy.present_settings().await?;
         for (key, value) in
             desired.metadata.iter().filter(|(key, value)| present.metadata.get(*key) != Some(value))
         {
@@ -351,7 +362,8 @@ impl<R: Host> Transfer<'_, R> {
 
     /// Takes the copy's mirror snapshot.
     async fn complete(&self, settings: &Settings, progress: Progress) -> Result<(), Errno> {
-        let (copy, mut fields) = (self.copy, MirrorNamespace { snap_seqs: progress.snaps, ..self.fields() });
+        let copy = self.copy;
+        let mut fields = MirrorNamespace { snap_seqs: progress.snaps, ..self.fields() };
         fields.snap_seqs.insert(self.target.id.0, SnapId::HEAD.0);
         if self.target.is_demoted() {
             // The other site will go on from it.

@@ -46,9 +46,12 @@ async fn observe(pool: &Pool<FakeCluster>, name: &str) -> impl PartialEq + use<>
 #[test]
 fn a_sealed_draft_equals_an_image_with_a_protected_snapshot() {
     for seed in 0..60 {
-        let (cluster, mut rng) = (FakeCluster::new(seed), Rng::new(seed));
-        let (pool, size) = (cluster.pool(), rng.below(seed * 3000 + 1));
-        let (expected, parts) = (*rng.pick(&[0, size, size / 2, u64::MAX]), parts(&mut rng, size));
+        let cluster = FakeCluster::new(seed);
+        let mut rng = Rng::new(seed);
+        let pool = cluster.pool();
+        let size = rng.below(seed * 3000 + 1);
+        let expected = *rng.pick(&[0, size, size / 2, u64::MAX]);
+        let parts = parts(&mut rng, size);
         cluster.run(async {
             build(&pool, expected, size, &parts).await.unwrap();
             directory::create(&pool, "plain", size, &Create { order: ORDER, ..Create::default() })

@@ -190,8 +190,10 @@ impl Cluster {
         let alone = |i: &usize| {
             let before = request.ops[..*i].iter().filter(|op| !is_call(op));
             let ops: Vec<_> = before.chain([&request.ops[*i]]).cloned().collect();
-            let (store, snapc) = (self.osd.store.clone(), request.snapc.clone());
-            let (version, flags) = (self.osd.version, request.flags);
+            let store = self.osd.store.clone();
+            let snapc = request.snapc.clone();
+            let version = self.osd.version;
+            let flags = request.flags;
             Harness { store, snapc, version, flags, ..Harness::new() }.run_at(name, request.snap, &ops).result
         };
         calls.iter().map(alone).collect()

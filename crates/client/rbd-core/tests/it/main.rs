@@ -70,7 +70,8 @@ async fn live(image: &Image<FakeCluster>, model: &mut Model, rng: &mut Rng) {
         let at = rng.below(SIZE);
         let most = if rng.one_in(4) { 30_000 } else { 3000 };
         let length = rng.below((SIZE - at).min(most)) + 1;
-        let (from, to) = (at as usize, (at + length) as usize);
+        let from = at as usize;
+        let to = (at + length) as usize;
         let bytes = vec![step as u8 + 1; length as usize];
         match rng.below(20) {
             0..6 => {
@@ -120,7 +121,8 @@ async fn live(image: &Image<FakeCluster>, model: &mut Model, rng: &mut Rng) {
 }
 
 fn play(seed: u64) {
-    let (cluster, mut rng) = (FakeCluster::new(seed), Rng::stream(seed, 1));
+    let cluster = FakeCluster::new(seed);
+    let mut rng = Rng::stream(seed, 1);
     let pool = cluster.pool();
     let features = *rng.pick(&[1, 5, 61, 63 & !2]);
     let (stripe_unit, stripe_count) = *rng.pick(&[(0, 0), (0, 0), (4096, 3)]);
@@ -234,8 +236,8 @@ fn a_refresh_waits_for_one_that_is_under_way() {
 fn an_image_opens_whenever_it_loses_a_snapshot_and_its_parent() {
     for steps in 0.. {
         let cluster = FakeCluster::new(1);
-        let (pool, how) =
-            (cluster.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
+        let pool = cluster.pool();
+        let how = Create { features: types::rbd::feature::LAYERING, ..Create::default() };
         let was_open = cluster.run(async {
             directory::create(&pool, "i", SIZE, &how).await.unwrap();
             let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();
@@ -319,8 +321,8 @@ fn without_a_flush_nobody_has_a_cache_who_does_not_know_of_it() {
 fn a_clone_can_be_removed_wherever_its_client_died() {
     for steps in 0.. {
         let cluster = FakeCluster::new(steps);
-        let (pool, how) =
-            (cluster.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
+        let pool = cluster.pool();
+        let how = Create { features: types::rbd::feature::LAYERING, ..Create::default() };
         let parent = cluster.run(async {
             directory::create(&pool, "i", SIZE, &how).await.unwrap();
             let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();

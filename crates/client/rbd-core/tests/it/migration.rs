@@ -95,7 +95,8 @@ impl Model {
             let size = self.now.len() as u64;
             let at = if rng.one_in(4) { rng.below(size) / 8192 * 8192 } else { rng.below(size) };
             let length = (size - at).min(if rng.one_in(3) { 16_384 } else { rng.range(1, 6000) });
-            let (range, byte) = (at as usize..(at + length) as usize, rng.range(1, 199) as u8);
+            let range = at as usize..(at + length) as usize;
+            let byte = rng.range(1, 199) as u8;
             let bytes = vec![byte; length as usize];
             match rng.below(12) {
                 0..4 => {
@@ -139,7 +140,8 @@ impl Model {
     }
 
     async fn take(&self, cluster: &FakeCluster, step: Step) -> Result<(), Error> {
-        let (from, to) = (cluster.pool(), self.target_pool(cluster));
+        let from = cluster.pool();
+        let to = self.target_pool(cluster);
         let (pool, name) = if self.by_source { (&from, "i") } else { (&to, self.new_name) };
         match step {
             Step::Prepare => {
@@ -164,7 +166,8 @@ impl Model {
         assert_eq!(image.header().snaps.len(), self.snaps.len());
         assert_eq!(image.metadata_get("key").await.unwrap(), "value");
         assert_eq!(image.header().group.is_some(), self.in_group);
-        let (mut before, mut old) = (None, Vec::new());
+        let mut before = None;
+        let mut old = Vec::new();
         let snaps = self.snaps.iter().map(|(name, bytes)| (Some(name.as_str()), bytes));
         for (snap, bytes) in snaps.chain([(None, &self.now)]) {
             let id = snap.map_or(SnapId::HEAD, |name| image.header().user_snap(name).unwrap().info.id);
@@ -249,13 +252,15 @@ fn for_seeds(count: u64, play: fn(u64)) {
 #[test]
 fn a_target_is_like_its_source_while_it_is_written_and_copied() {
     for_seeds(30, |seed| {
-        let (mut cluster, mut rng) = (FakeCluster::new(seed), Rng::stream(seed, 1));
+        let mut cluster = FakeCluster::new(seed);
+        let mut rng = Rng::stream(seed, 1);
         let mut model = cluster.run(Model::new(&cluster.pool(), &mut rng));
         cluster.run(model.take(&cluster, Step::Prepare)).unwrap();
         // It hears of nothing, as a clone's parent does not.
         let how = Open { snap: model.snaps.last().map(|(name, _)| name.clone()), ..READ_ONLY };
         let unwatched = cluster.run(Image::open(&model.target_pool(&cluster), model.new_name, &how)).unwrap();
-        let (first, is_executed) = (cluster.clone(), !rng.one_in(4));
+        let first = cluster.clone();
+        let is_executed = !rng.one_in(4);
         cluster = cluster.after_a_crash();
         if cluster.run_for(rng.below(12) as u32, model.take(&cluster, Step::Execute)).is_none() {
             cluster = cluster.after_a_crash();
@@ -295,7 +300,8 @@ fn a_target_is_like_its_source_while_it_is_written_and_copied() {
 /// Lets the client of a step die after each of its changes in turn. Then the step is repeated, or the
 /// migration aborted.
 fn crash_in(step: Step, seed: u64) {
-    let (start, mut rng) = (FakeCluster::new(seed), Rng::stream(seed, 2));
+    let start = FakeCluster::new(seed);
+    let mut rng = Rng::stream(seed, 2);
     let mut model = start.run(Model::new(&start.pool(), &mut rng));
     start.run(async {
         if step != Step::Prepare {
@@ -365,7 +371,9 @@ fn an_abort_can_be_repeated_wherever_its_client_died() {
 #[test]
 fn what_would_lose_data_is_refused() {
     let cluster = FakeCluster::new(1);
-    let (from, to, how) = (cluster.pool(), cluster.other_pool(), Create { order: 14, ..Create::default() });
+    let from = cluster.pool();
+    let to = cluster.other_pool();
+    let how = Create { order: 14, ..Create::default() };
     let errno = |done: Result<(), Error>| done.unwrap_err().errno;
     cluster.run(async {
         let id = directory::create(&from, "i", SIZE, &how).await.unwrap();

@@ -40,7 +40,8 @@ impl Sites {
         writes: u32,
         work: impl AsyncFnOnce(Pool<FakeCluster>, Pool<FakeCluster>) -> T,
     ) -> Option<T> {
-        let (cluster, remote) = (self.0[at].clone(), self.0[1 - at].pool());
+        let cluster = self.0[at].clone();
+        let remote = self.0[1 - at].pool();
         let end = cluster.writes().saturating_add(writes);
         let death =
             std::future::poll_fn(|_| if cluster.writes() < end { Poll::Pending } else { Poll::Ready(()) });
@@ -133,7 +134,8 @@ impl Sites {
     fn change(&self, at: usize, rng: &mut Rng) {
         self.image(at, "i", async |image| {
             for _ in 0..rng.below(12) {
-                let (offset, name) = (rng.below(image.size()), format!("s{}", rng.below(4)));
+                let offset = rng.below(image.size());
+                let name = format!("s{}", rng.below(4));
                 let length = rng.below((image.size() - offset).min(50_000)) + 1;
                 let snap = image.header().user_snap(&name).map(|snap| snap.info.id);
                 // Some of these are refused, for a name that is taken or a snapshot that is protected.
@@ -168,12 +170,15 @@ impl Sites {
 }
 
 fn play(seed: u64) {
-    let (mut sites, mut rng, mut primary) = (Sites::new(seed), Rng::stream(seed, 1), 0);
+    let mut sites = Sites::new(seed);
+    let mut rng = Rng::stream(seed, 1);
+    let mut primary = 0;
     sites.create(&mut rng);
     while sites.replay(1, rng.range(3, 80) as u32).is_none() && !rng.one_in(4) {}
     sites.settle(1);
     for _ in 0..6 {
-        let (other, mut states) = (1 - primary, vec![sites.view(primary).0]);
+        let other = 1 - primary;
+        let mut states = vec![sites.view(primary).0];
         for _ in 0..rng.range(1, 4) {
             sites.change(primary, &mut rng);
             sites.image(primary, "i", async |image| image.mirror_snapshot().await.unwrap());
@@ -252,7 +257,8 @@ fn a_refused_removal_leaves_an_image_mirrored() {
     sites.image(0, "i", async |image| image.mirror_enable(ImageMode::Snapshot).await.unwrap());
     sites.on(0, async |pool| {
         rbd_core::group::create(&pool, "g").await.unwrap();
-        let (group, image) = (rbd_core::group::id_of(&pool, "g").await, directory::id_of(&pool, "i").await);
+        let group = rbd_core::group::id_of(&pool, "g").await;
+        let image = directory::id_of(&pool, "i").await;
         rbd_core::group::image_add(&pool, &group.unwrap(), &pool, &image.unwrap()).await.unwrap();
         assert_eq!(directory::remove(&pool, "i", |_, _| ()).await, Err(Errno::EMLINK));
     });

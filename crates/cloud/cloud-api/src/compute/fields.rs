@@ -163,7 +163,8 @@ impl Metadata {
 impl Wire for Metadata {
     type Value = BTreeMap<String, String>;
     fn schema(minor: Minor) -> Json {
-        let (keys, values) = (json!({"pattern": Metadata::KEY_PATTERN}), Text::<0, 255>::schema(minor));
+        let keys = json!({"pattern": Metadata::KEY_PATTERN});
+        let values = Text::<0, 255>::schema(minor);
         json!({"type": "object", "propertyNames": keys, "additionalProperties": values})
     }
 }

@@ -147,7 +147,8 @@ pub struct Page<T>(PhantomData<T>);
 impl<T: Resource> Wire for Page<T> {
     type Value = Json;
     fn schema(minor: Minor) -> Json {
-        let (name, schema) = (format!("{}_links", T::MANY), Vec::<PageLink>::schema(minor));
+        let name = format!("{}_links", T::MANY);
+        let schema = Vec::<PageLink>::schema(minor);
         let links = Property { name, schema, is_required: false };
         object::schema(
             Vec::<Selected<T>>::properties(T::MANY, minor).into_iter().chain([links]),

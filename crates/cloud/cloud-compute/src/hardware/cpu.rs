@@ -58,7 +58,8 @@ pub fn is_usable(all: &Tables, host: &str) -> bool {
 ///
 /// A host that cannot run its choice gets no more servers. Those that it has must still start.
 pub fn of_host(all: &Tables, host: &str) -> Option<CustomCpu> {
-    let (choice, processor) = (choice(all, host), processor(all, host)?);
+    let choice = choice(all, host);
+    let processor = processor(all, host)?;
     let cpu = processor.resolve(&choice).unwrap_or_else(|| processor.own_model(&choice));
     (cpu != CustomCpu::default()).then_some(cpu)
 }
@@ -87,7 +88,8 @@ fn check_runs<'a>(
 /// Checks the next version of an aggregate. Its hosts hear of a change of their model.
 pub fn check_aggregate(state: &mut State, new: &Aggregate) -> Result<(), Fault> {
     let old = state.compute.aggregates.get(&new.key()).cloned();
-    let (before, after) = (old.as_ref().and_then(of_aggregate), of_aggregate(new));
+    let before = old.as_ref().and_then(of_aggregate);
+    let after = of_aggregate(new);
     if let Some(after) = after.as_ref().filter(|_| before != after) {
         state.check_level(CloudLevel::V3, FEATURE)?;
         let choice = after.as_ref().map_err(|e| Fault::bad_request(format!("The aggregate's {e}.")))?;
@@ -226,13 +228,15 @@ fn proposals(all: &Tables) -> Vec<CpuProposal> {
 pub fn report(all: &Tables) -> CpuReport {
     let mut report =
         CpuReport { choice: of_cloud(all).choice, proposals: proposals(all), ..CpuReport::default() };
-    let (mut chosen_flags, mut used_flags) = (BTreeSet::new(), BTreeSet::new());
+    let mut chosen_flags = BTreeSet::new();
+    let mut used_flags = BTreeSet::new();
     for host in all.hosts.iter().map(|host| &host.name) {
         if processor(all, host).is_none() {
             report.unreported.push(host.clone());
             continue;
         }
-        let (choice, cpu) = (choice(all, host), of_host(all, host).unwrap_or_default());
+        let choice = choice(all, host);
+        let cpu = of_host(all, host).unwrap_or_default();
         if !is_usable(all, host) {
             report.warnings.push(format!("{host} cannot run {choice}, and takes no servers"));
         }

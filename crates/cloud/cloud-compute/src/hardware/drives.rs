@@ -57,7 +57,8 @@ fn free_target(
     taken: &BTreeSet<String>,
 ) -> Result<String, Fault> {
     targets(state.level(), machine, bus).find(|name| !taken.contains(name)).ok_or_else(|| {
-        let (most, later) = (capacity(state.level(), machine, bus), capacity(CloudLevel::V3, machine, bus));
+        let most = capacity(state.level(), machine, bus);
+        let later = capacity(CloudLevel::V3, machine, bus);
         let hint = if later > most { " Finalize the upgrade for more." } else { "" };
         let bus = bus.word();
         Fault::forbidden(format!(
@@ -68,7 +69,8 @@ fn free_target(
 
 /// The name for a volume that is attached now.
 pub fn next_target(state: &State, s: &Server) -> Result<String, Fault> {
-    let (profile, taken) = (&s.hardware.profile, s.disks.iter().map(|d| d.target.clone()));
+    let profile = &s.hardware.profile;
+    let taken = s.disks.iter().map(|d| d.target.clone());
     free_target(state, &profile.machine, profile.disk_bus, &taken.collect())
 }
 
@@ -132,7 +134,8 @@ pub fn check_hot_plug(s: &Server, d: &Disk) -> Result<(), Fault> {
 
 /// Names the disks for their buses, in their order. `keep`: a name that fits its bus stays.
 pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(), Fault> {
-    let (profile, level) = (&s.hardware.profile, state.level());
+    let profile = &s.hardware.profile;
+    let level = state.level();
     let fits =
         |d: &Disk| keep && targets(level, &profile.machine, bus(profile, drive(s, d))).any(|t| t == d.target);
     let mut taken: BTreeSet<String> = s.disks.iter().filter(|d| fits(d)).map(|d| d.target.clone()).collect();
@@ -151,17 +154,19 @@ pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(
 }
 
 fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> host_state::Disk {
-    let (storage, cache) = (state.storage(), state.storage().disks.cache_mode);
+    let storage = state.storage();
+    let cache = state.storage().disks.cache_mode;
     let (id, serial, secret_uuid, options) = match &d.source {
         Source::Own(name) => {
-            let (limits, ignores_discard) =
-                (s.hardware.profile.disk_limits.clone(), storage.disks.ignores_discard);
+            let limits = s.hardware.profile.disk_limits.clone();
+            let ignores_discard = storage.disks.ignores_discard;
             let options = DiskOptions { limits, cache, ignores_discard, ..Default::default() };
             (name.clone(), None, storage.disks.secret_uuid.as_ref(), options)
         }
         Source::Volume { volume, .. } => {
             let access = other_services::access(state, d);
-            let (read_only, shared) = (access.read_only, access.shared);
+            let read_only = access.read_only;
+            let shared = access.shared;
             let limits = limits::volume(&access.qos, access.gib).limits;
             let options = DiskOptions { read_only, shared, limits, cache, ..Default::default() };
             let backend = state.volume.volumes.get(volume).and_then(|v| state.volume.backend(&v.placement));
@@ -201,7 +206,8 @@ pub fn with_rescue(
         Some(rescue) => (&rescue.profile, rescue.drive, rescue.is_last),
         None => (own, Drive::default(), false),
     };
-    let (id, source) = (name.to_owned(), Source::Own(name.to_owned()));
+    let id = name.to_owned();
+    let source = Source::Own(name.to_owned());
     let first = Disk { id, target: String::new(), source, tag: None, plug: Plug::There, grown: None };
     let mut all: Vec<(&Disk, Drive, Bus)> = Vec::new();
     for d in &s.disks {
@@ -215,7 +221,8 @@ pub fn with_rescue(
         let model = machine.scsi_model.or_else(|| own.machine.scsi_model.clone());
         machine.scsi_model = Some(model.unwrap_or_else(|| super::profile::SCSI_MODEL.into()));
     }
-    let (mut taken, mut disks) = (BTreeSet::new(), Vec::new());
+    let mut taken = BTreeSet::new();
+    let mut disks = Vec::new();
     for (d, drive, bus) in all {
         let target = free_target(state, &machine, bus, &taken)?;
         taken.insert(target.clone());
@@ -244,7 +251,8 @@ fn ordered_disks(state: &State, s: &Server) -> (Hardware, Vec<host_state::Disk>)
     if let Some(Ok(rescued)) = s.rescue.as_ref().map(|name| with_rescue(state, s, name)) {
         return rescued;
     }
-    let (profile, mut boot_orders) = (&s.hardware.profile, 1..);
+    let profile = &s.hardware.profile;
+    let mut boot_orders = 1..;
     let disks = s.disks.iter().map(|d| {
         let drive = drive(s, d);
         let mut disk = host_disk(state, s, d, drive, bus(profile, drive));

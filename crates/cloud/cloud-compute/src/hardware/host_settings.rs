@@ -73,14 +73,16 @@ fn reserve(
         if let Some(facts) = &host.facts
             && (reserved.memory_mib > facts.memory_mib || reserved.cpus > facts.vcpus)
         {
-            let (memory, cpus) = (facts.memory_mib, facts.vcpus);
+            let memory = facts.memory_mib;
+            let cpus = facts.vcpus;
             return Err(Fault::bad_request(format!(
                 "Host {name} has only {memory} MiB and {cpus} processors."
             )));
         }
         state.compute.hosts.put(host.clone());
     }
-    let (capacity, used) = (scheduler::capacity(&host), scheduler::used(&state.compute, name));
+    let capacity = scheduler::capacity(&host);
+    let used = scheduler::used(&state.compute, name);
     let is_overcommitted = used.ram_mib > capacity.ram_mib || used.vcpus > capacity.vcpus;
     Ok(HostsReport::Reserved { reserved, is_overcommitted })
 }

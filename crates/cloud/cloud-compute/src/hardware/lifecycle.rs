@@ -142,7 +142,8 @@ pub fn rebuild(
         return Ok(());
     }
     let (image, bytes) = other_services::boot_image(ctx, state, id)?;
-    let (task_state, iso) = (steps[0].0, iso_name(s));
+    let task_state = steps[0].0;
+    let iso = iso_name(s);
     let old_iso = s.hardware.drives.remove(&iso);
     s.disks.retain(|d| d.id != iso);
     let root = s.hardware.drives.entry(s.disks[0].id.clone()).or_default();
@@ -200,8 +201,8 @@ pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str
             (profile_of(state, &image, s)?, image, is_cd)
         };
         let settings = Settings::of(&image, &Properties::new());
-        let (bus, device) =
-            (settings.text("hw_rescue_bus").and_then(Bus::parse), settings.text("hw_rescue_device"));
+        let bus = settings.text("hw_rescue_bus").and_then(Bus::parse);
+        let device = settings.text("hw_rescue_device");
         let drive = Drive { bus, cdrom: device.map_or(is_cd, |d| d == "cdrom"), bootable: true };
         drives::check_drive(&profile, drive)?;
         s.hardware.rescue = Some(Rescue { profile, drive, is_last: bus.is_some() || device.is_some() });

@@ -369,7 +369,8 @@ impl Scene {
                             Work::OpenId(..) => WorkResult::OpenId(Ok(None)),
                             Work::Directory(_) => WorkResult::Inventory(Ok(Vec::new())),
                             Work::Inventory { only, .. } => {
-                                let (name, snapshots) = (only.unwrap_or_default(), vec![("s".into(), 1)]);
+                                let name = only.unwrap_or_default();
+                                let snapshots = vec![("s".into(), 1)];
                                 WorkResult::Inventory(Ok(vec![volume::FoundImage {
                                     name,
                                     snapshots,

@@ -99,7 +99,8 @@ pub struct Response {
 impl Command {
     /// The request for it, with its random bytes.
     pub fn request(&self, random: [u8; 32]) -> Request {
-        let (port_of, body) = (SERVICE.kind.to_owned(), json!(self).to_string().into());
+        let port_of = SERVICE.kind.to_owned();
+        let body = json!(self).to_string().into();
         Request { random, port_of, body, ..Request::new(Method::Post, "/") }
     }
 }
@@ -115,8 +116,11 @@ impl Response {
 
 fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
-    let (view, has_tables) = (&ctx.local.members, state.level() >= CloudLevel::V2);
-    let (mut stale_clients, mut drain, mut warnings) = (Vec::new(), None, Vec::new());
+    let view = &ctx.local.members;
+    let has_tables = state.level() >= CloudLevel::V2;
+    let mut stale_clients = Vec::new();
+    let mut drain = None;
+    let mut warnings = Vec::new();
     let mut hosts = None;
     match command {
         Command::ReportUpload(ticket) => {

@@ -83,7 +83,8 @@ pub(crate) fn reconcile(view: &View, committed: &Tables, next: &mut Tables) -> V
 
 /// The change of a stopped member's store that retires these stores, and removes their members but for `own`.
 pub fn retire(secret: impl Into<Secrets>, keys: &Stored, own: &str, nodes: &[u64]) -> Batch {
-    let (vault, mut batch) = (Vault::new(secret), Batch::default());
+    let vault = Vault::new(secret);
+    let mut batch = Batch::default();
     let mut tables = Tables::take(&vault, &mut keys.clone());
     nodes.iter().for_each(|&node| tables.retired.put(Retired { node }));
     tables.members.remove_all(|m| m.name != own && m.node.is_some_and(|node| nodes.contains(&node)));
@@ -110,7 +111,9 @@ pub fn forget_members(secret: impl Into<Secrets>, keys: &mut Stored) -> Membersh
 pub fn reincarnate(secret: impl Into<Secrets>, keys: &mut Stored, random: [u8; 32]) -> Option<Batch> {
     let level = CloudLevel::from_number(replica::level::of_state(keys)).ok();
     let level = level.filter(|level| *level >= Incarnation::SINCE)?;
-    let (vault, mut new, mut batch) = (Vault::new(secret), Incarnation::first(random), Batch::default());
+    let vault = Vault::new(secret);
+    let mut new = Incarnation::first(random);
+    let mut batch = Batch::default();
     let mut tables = Tables::take(&vault, &mut keys.clone());
     if let Some(old) = tables.incarnation() {
         new.supersede(old);
@@ -129,7 +132,8 @@ pub fn records_key(secret: &[u8; 32]) -> String {
 /// Gives the user `admin` of a backup's keys a new password, by its hash. Gives the state that they have
 /// then; nothing without that user.
 pub fn reset_admin(secret: impl Into<Secrets>, keys: &mut Stored, hash: String) -> Option<State> {
-    let (vault, mut batch) = (Vault::new(secret), Batch::default());
+    let vault = Vault::new(secret);
+    let mut batch = Batch::default();
     let mut state = State::take(&vault, &mut keys.clone());
     let mut admin = state.identity.users.iter().find(|u| u.name == "admin" && u.domain == "default")?.clone();
     (admin.password, admin.password_state, admin.enabled) = (Some(hash), Default::default(), true);

@@ -54,7 +54,8 @@ impl OwnerRecord {
         own: &Incarnation,
         claimed_by: &str,
     ) -> Result<OwnerRecord, Superseded> {
-        let (mut owner, mut stale) = (own.clone(), Vec::new());
+        let mut owner = own.clone();
+        let mut stale = Vec::new();
         match found {
             Some(found) if found.owner.id == own.id => return Ok(found.clone()),
             Some(found) if found.owner.former.contains(&own.id) => {
@@ -104,7 +105,8 @@ mod tests {
     }
 
     fn client(member: &str, cluster: Option<&str>, address: &str) -> JobClient {
-        let (member, address) = (member.to_owned(), address.to_owned());
+        let member = member.to_owned();
+        let address = address.to_owned();
         JobClient { member, cluster: cluster.map(str::to_owned), user: "client.cinder".into(), address }
     }
 
@@ -113,7 +115,9 @@ mod tests {
         // The original, two restores of one backup, and a restore of the first restore's backup.
         let all = [incarnation(1, &[]), incarnation(2, &[1]), incarnation(3, &[1]), incarnation(4, &[1, 2])];
         for order in 0..4_usize.pow(6) {
-            let (mut record, mut started, mut owners) = (None, Vec::new(), Vec::new());
+            let mut record = None;
+            let mut started = Vec::new();
+            let mut owners = Vec::new();
             for own in (0..6).map(|step| &all[order / 4_usize.pow(step) % 4]) {
                 started.push(own);
                 if let Ok(claimed) = OwnerRecord::claim(record.as_ref(), own, "") {
@@ -131,14 +135,17 @@ mod tests {
 
     #[test]
     fn a_former_owners_clients_stay_stale_until_they_are_blocklisted() {
-        let (a, b, far) = (client("a", None, "a2"), client("b", None, "b1"), client("a", Some("far"), "a3"));
+        let a = client("a", None, "a2");
+        let b = client("b", None, "b1");
+        let far = client("a", Some("far"), "a3");
         let mut record = OwnerRecord::claim(None, &incarnation(1, &[]), "").unwrap();
         [&client("a", None, "a1"), &a, &b, &far].into_iter().for_each(|client| record.add_client(client));
         assert!(record.stale_clients(&a).is_empty());
 
         // The first successor dies before it has blocklisted anybody.
         let mut record = OwnerRecord::claim(Some(&record), &incarnation(2, &[1]), "").unwrap();
-        let (second, third) = (client("a", None, "second"), client("a", None, "third"));
+        let second = client("a", None, "second");
+        let third = client("a", None, "third");
         record.add_client(&second);
         let mut record = OwnerRecord::claim(Some(&record), &incarnation(3, &[1]), "on host h").unwrap();
         record.add_client(&third);

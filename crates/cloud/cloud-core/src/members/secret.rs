@@ -28,7 +28,8 @@ pub(super) fn begin(ctx: &Ctx<'_>, state: &mut State, ends_sessions: bool) -> Re
         if let Some(absent) = state.members.members.iter().find(|member| !is_up(&member.name)) {
             return Err(Fault::conflict(format!("{} is not up: start it, or remove it.", absent.name)));
         }
-        let (now, keys) = (micros(ctx.now), &mut state.identity.keys);
+        let now = micros(ctx.now);
+        let keys = &mut state.identity.keys;
         let token_key = keys.iter().last().map_or(1, |key| key.number + 1);
         keys.put(Key { number: token_key, secret: ctx.random(), since: now });
         let secrets = state.members.replacement().map_or(&ctx.local.secrets, |last| &last.secrets);

@@ -63,7 +63,8 @@ fn nobody_makes_or_sees_a_credential_for_somebody_else() {
     let (user, _) = w.user("u", "member");
     let (thief, _) = w.user("t", "member");
     let (made, _) = credential(&mut w, &user, "u", json!({}));
-    let (token, admin) = (w.token("t", "pw", Some("t")), w.admin.clone());
+    let token = w.token("t", "pw", Some("t"));
+    let admin = w.admin.clone();
     let body = json!({"application_credential": {"name": "x", "user_id": user}});
     assert_eq!(
         w.call(&token, Post, &format!("/v3/users/{user}/application_credentials"), body.clone()).status,
@@ -95,7 +96,8 @@ fn a_credential_ends_with_its_time_and_with_its_owners_rights() {
     assert_eq!(w.login(by_credential(&made), Value::Null).status, 401);
     assert_eq!(w.call(&token, Get, "/v3/auth/system", Value::Null).status, 401);
     let (made, token) = credential(&mut w, &user, "u", json!({"name": "second"}));
-    let (role, admin) = (w.role("member"), w.admin.clone());
+    let role = w.role("member");
+    let admin = w.admin.clone();
     w.ok(&admin, Delete, &format!("/v3/projects/{project}/users/{user}/roles/{role}"), Value::Null);
     assert_eq!(w.login(by_credential(&made), Value::Null).status, 401);
     assert_eq!(w.call(&token, Get, "/v3/auth/system", Value::Null).status, 401);
@@ -135,7 +137,8 @@ fn a_header_is_no_identity() {
 fn a_member_gets_nothing_by_himself() {
     let mut w = World::new(1);
     let (user, project) = w.user("u", "member");
-    let (token, role) = (w.token("u", "pw", Some("u")), w.role("admin"));
+    let token = w.token("u", "pw", Some("u"));
+    let role = w.role("admin");
     for (method, path, body) in [
         (Put, format!("/v3/projects/{project}/users/{user}/roles/{role}"), Value::Null),
         (Put, format!("/v3/system/users/{user}/roles/{role}"), Value::Null),
@@ -295,7 +298,8 @@ fn a_user_does_not_choose_the_id_of_an_image() {
 #[test]
 fn an_administrators_lock_holds_against_the_owner() {
     let mut s = Scene::default();
-    let (lock, unlock) = (r#"/action {"lock":null}"#, r#"/action {"unlock":null}"#);
+    let lock = r#"/action {"lock":null}"#;
+    let unlock = r#"/action {"unlock":null}"#;
     for (who, method, rest, status) in [
         ("admin", "POST", lock, 202),
         ("member", "POST", lock, 202),

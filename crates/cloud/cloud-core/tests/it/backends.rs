@@ -60,7 +60,8 @@ fn host(w: &mut World, volume: &str) -> Value {
 
 #[test]
 fn a_volume_goes_by_its_type_then_its_source_then_health_then_room() {
-    let (mut w, mut s) = (world(1), Store::new(1));
+    let mut w = world(1);
+    let mut s = Store::new(1);
     let c = Client::new(&mut w, "c");
     add(&mut w, &[backend("a", "ssd"), backend("b", "ssd")]);
     add_type(&mut w, "ssd", json!({"volume_backend_name": "ssd", "vendor:anything": "x"}));
@@ -120,7 +121,8 @@ fn a_volume_that_fits_nowhere_says_why_and_can_be_deleted() {
 
 #[test]
 fn no_change_takes_a_pool_from_under_its_contents() {
-    let (mut w, mut s) = (world(3), Store::new(1));
+    let mut w = world(3);
+    let mut s = Store::new(1);
     let c = Client::new(&mut w, "c");
     add(&mut w, &[backend("a", "a"), backend("b", "b")]);
     add_type(&mut w, "a", json!({"volume_backend_name": "a"}));
@@ -160,7 +162,8 @@ fn format_level_1_has_only_the_default_backend() {
 
 #[test]
 fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
-    let (mut w, mut s) = (world(1), Store::new(1));
+    let mut w = world(1);
+    let mut s = Store::new(1);
     let c = Client::new(&mut w, "c");
     let volume = c.volume(&mut w, json!({"size": 1}));
     s.settle(&mut w);

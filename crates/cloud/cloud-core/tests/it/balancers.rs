@@ -25,7 +25,8 @@ fn a_refusal_names_its_cause() {
     let member = |address: &str| json!({"member": {"address": address, "protocol_port": 80}});
     let rule = |key: &str, value: &str| json!({"rule": {"type": "HEADER", "compare_type": "REGEX", "key": key, "value": value}});
     let listener = |protocol: &str, port: u16| json!({"listener": {"loadbalancer_id": "$loadbalancers", "protocol": protocol, "protocol_port": port, "default_pool_id": "$pools"}});
-    let (members, rules) = ("pools/$pools/members", "l7policies/$l7policies/rules");
+    let members = "pools/$pools/members";
+    let rules = "l7policies/$l7policies/rules";
     for (path, body, status, expected_text) in [
         (members, member("169.254.169.254"), 400, "member's address"),
         (members, member("127.0.0.1"), 400, "member's address"),

@@ -89,7 +89,8 @@ struct Scene {
 
 impl Scene {
     fn new() -> Scene {
-        let (mut w, mut ids) = (World::new(1), BTreeMap::new());
+        let mut w = World::new(1);
+        let mut ids = BTreeMap::new();
         let ceph = Ceph { fsid: "f".into(), monitors: vec![("m".into(), 1)] };
         w.event(0, Event::Own(CloudEvent::Backend("ceph".into(), Health::Up(Some(Capacity::default())))));
         w.event(0, Event::Own(CloudEvent::Ceph(ceph)));
@@ -131,7 +132,8 @@ impl Scene {
 fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
     let all = recorded(recording);
     let mut unseen: BTreeSet<_> = all.keys().cloned().collect();
-    let (mut scene, mut faults) = (Scene::new(), Vec::new());
+    let mut scene = Scene::new();
+    let mut faults = Vec::new();
     for line in scenario.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         if line.starts_with('!') {
             scene.apply_directive(line);
@@ -139,7 +141,8 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         }
         let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
         let (who, mut rest) = request_line.split_once(' ').unwrap();
-        let (mut version, mut headers) = (Value::Null, Vec::new());
+        let mut version = Value::Null;
+        let mut headers = Vec::new();
         if who != "nobody" {
             headers.push(("x-auth-token", scene.ids[who].clone()));
         }
@@ -158,7 +161,10 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         }
         let mut words = rest.splitn(4, ' ');
         let mut next = || words.next().unwrap_or_default();
-        let (method, target, status, body) = (next(), next(), next(), next());
+        let method = next();
+        let target = next();
+        let status = next();
+        let body = next();
         let status: u64 = status.parse().unwrap_or_else(|_| panic!("a status in {line}"));
         let body = if body.is_empty() { "null" } else { body };
         let body: Value =

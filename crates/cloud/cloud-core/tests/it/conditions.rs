@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 fn a_network_resource_changes_only_at_the_revision_that_is_named() {
     for path in ["networks", "subnets", "subnetpools", "ports", "routers", "floatingips", "security-groups"] {
         let mut scene = Scene::default();
-        let (url, kind) =
-            (format!("/network/v2.0/{path}/${path}"), path.trim_end_matches('s').replace('-', "_"));
+        let url = format!("/network/v2.0/{path}/${path}");
+        let kind = path.trim_end_matches('s').replace('-', "_");
         let before = scene.call("member", &format!("GET {url}")).value();
         let revision = format!("revision_number={}", before[&kind]["revision_number"]);
         let update = format!("PUT {url} {}", json!({&kind: {"description": "new"}}));
@@ -72,7 +72,8 @@ fn a_star_asks_whether_the_resource_exists() {
 
 #[test]
 fn a_download_has_ranges_and_an_entity_tag() {
-    let (mut scene, get) = (Scene::default(), "GET /image/v2/images/$images/file");
+    let mut scene = Scene::default();
+    let get = "GET /image/v2/images/$images/file";
     let whole = scene.call("member", get);
     let etag = whole.header("etag").unwrap();
     assert_eq!((whole.status, whole.header("accept-ranges")), (200, Some("bytes")));

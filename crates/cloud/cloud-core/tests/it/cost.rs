@@ -112,7 +112,8 @@ impl Site {
     }
     /// A page, and the one behind it.
     fn pages(&mut self, path: &str, name: &str) {
-        let (admin, mut marker) = (self.w.admin.clone(), String::new());
+        let admin = self.w.admin.clone();
+        let mut marker = String::new();
         for _ in 0..2 {
             let page = self.w.ok(&admin, Get, &format!("{path}limit=20{marker}"), Value::Null);
             marker = format!("&marker={}", page[name][19]["id"].as_str().unwrap());
@@ -123,7 +124,9 @@ impl Site {
 /// The costs in a cloud with as many servers as hosts, for a user who has roles in more and more projects.
 fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
     let mut site = Site::new(1, hosts);
-    let (mut network, role, token) = (Value::Null, site.w.role("member"), site.w.admin.clone());
+    let mut network = Value::Null;
+    let role = site.w.role("member");
+    let token = site.w.admin.clone();
     let admin = site.w.ok(&token, Get, "/v3/users?name=admin", Value::Null)["users"][0]["id"].take();
     let admin = admin.as_str().unwrap();
     for _ in 0..hosts / SERVERS_PER_NETWORK {

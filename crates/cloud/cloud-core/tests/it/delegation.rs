@@ -20,8 +20,9 @@ struct Rig {
 impl Rig {
     fn new(members: usize) -> Rig {
         let mut w = World::new(members);
-        let ((alice, project), (bob, _), _) =
-            (w.user("alice", "member"), w.user("bob", "member"), w.user("eve", "member"));
+        let (alice, project) = w.user("alice", "member");
+        let (bob, _) = w.user("bob", "member");
+        w.user("eve", "member");
         let token = w.token("alice", "pw", Some("alice"));
         Rig { w, alice, bob, project, token }
     }
@@ -88,7 +89,8 @@ fn a_trusts_token_has_the_lent_roles_and_leads_nowhere_else() {
 #[test]
 fn nobody_lends_or_sees_what_is_not_theirs() {
     let mut rig = Rig::new(1);
-    let (trust, eve) = (rig.trust(json!({})), rig.w.token("eve", "pw", Some("eve")));
+    let trust = rig.trust(json!({}));
+    let eve = rig.w.token("eve", "pw", Some("eve"));
     assert_eq!(rig.w.call(&eve, Post, TRUSTS, rig.body(json!({}))).status, 403);
     assert_eq!(
         rig.w.call(&rig.token, Post, TRUSTS, rig.body(json!({"roles": [{"name": "admin"}]}))).status,
@@ -126,9 +128,12 @@ fn a_trusts_tokens_end_with_its_time_its_roles_and_its_users() {
         let mut rig = Rig::new(1);
         let expires = http_core::time::zulu(rig.w.now + Duration::from_secs(60));
         let trust = rig.trust(json!({"expires_at": expires, "impersonation": end != "trustor"}));
-        let (token, admin, role) = (rig.token_of(&trust), rig.w.admin.clone(), rig.w.role("member"));
-        let (alice, project, off) =
-            (rig.alice.clone(), rig.project.clone(), json!({"user": {"enabled": false}}));
+        let token = rig.token_of(&trust);
+        let admin = rig.w.admin.clone();
+        let role = rig.w.role("member");
+        let alice = rig.alice.clone();
+        let project = rig.project.clone();
+        let off = json!({"user": {"enabled": false}});
         assert_eq!(rig.status(&token), 200);
         let (method, path, body) = match end {
             "time" => {
@@ -155,7 +160,8 @@ fn ec2_keys_sign_for_their_user_and_nobody_else_reads_them() {
     let blob = json!({"access": "a", "secret": "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}).to_string();
     let body =
         json!({"credential": {"user_id": rig.alice, "project_id": rig.project, "type": "ec2", "blob": blob}});
-    let (eve, admin) = (rig.w.token("eve", "pw", Some("eve")), rig.w.admin.clone());
+    let eve = rig.w.token("eve", "pw", Some("eve"));
+    let admin = rig.w.admin.clone();
     assert_eq!(rig.w.call(&eve, Post, "/v3/credentials", body.clone()).status, 403);
     let id = rig.w.ok(&rig.token, Post, "/v3/credentials", body)["credential"]["id"].take();
     let path = format!("/v3/credentials/{}", id.as_str().unwrap());
@@ -198,7 +204,8 @@ fn ec2_keys_sign_for_their_user_and_nobody_else_reads_them() {
 #[test]
 fn only_an_administrator_makes_ec2_keys_for_a_project_in_which_their_user_has_no_role() {
     let mut rig = Rig::new(1);
-    let ((_, other), admin) = (rig.w.user("carol", "member"), rig.w.admin.clone());
+    let (_, other) = rig.w.user("carol", "member");
+    let admin = rig.w.admin.clone();
     let keys = format!("/v3/users/{}/credentials/OS-EC2", rig.alice);
     let blob = json!({"access": "a", "secret": "s"}).to_string();
     let of = |project: &str| json!({"credential": {"user_id": rig.alice, "project_id": project, "type": "ec2", "blob": blob}});

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 fn credential(mut fields: Value) -> (World, Answer) {
     let mut w = World::new(1);
     let (user, _) = w.user("u", "member");
-    let (token, path) = (w.token("u", "pw", Some("u")), format!("/v3/users/{user}/application_credentials"));
+    let token = w.token("u", "pw", Some("u"));
+    let path = format!("/v3/users/{user}/application_credentials");
     fields["name"] = "c".into();
     let made = w.call(&token, Post, &path, json!({"application_credential": fields}));
     (w, made)

@@ -111,7 +111,10 @@ fn answers_have_the_form_of_stocks() {
         let (request_line, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
         let mut words = request_line.splitn(4, ' ');
         let mut word = || words.next().unwrap_or_default();
-        let (who, method, target, mut rest) = (word(), word(), word(), word());
+        let who = word();
+        let method = word();
+        let target = word();
+        let mut rest = word();
         let mut subject = String::new();
         if let Some(s) = rest.strip_prefix("subject=") {
             let (s, behind) = s.split_once(' ').unwrap();

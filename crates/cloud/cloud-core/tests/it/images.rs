@@ -87,7 +87,8 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
 
 #[test]
 fn an_upload_whose_member_died_leaves_an_image_that_can_be_filled_again() {
-    let (mut w, mut s) = (World::new(1), Store::new(1));
+    let mut w = World::new(1);
+    let mut s = Store::new(1);
     let admin = w.admin.clone();
     let id = id(&w.ok(
         &admin,
@@ -135,7 +136,9 @@ fn an_image_is_seen_by_those_that_it_is_for() {
     let mut w = World::new(1);
     w.user("u", "member");
     let (_, other) = w.user("v", "member");
-    let (u, v, admin) = (w.token("u", "pw", Some("u")), w.token("v", "pw", Some("v")), w.admin.clone());
+    let u = w.token("u", "pw", Some("u"));
+    let v = w.token("v", "pw", Some("v"));
+    let admin = w.admin.clone();
     let id = image(&mut w, &u, json!({}));
     let path = format!("/image/v2/images/{id}");
     let listed = |w: &mut World, query: &str| {
@@ -210,7 +213,8 @@ fn no_request_makes_a_disk_of_a_mismatched_file() {
 
 #[test]
 fn definitions_get_the_prefix_of_a_type_and_private_ones_stay_hidden() {
-    let (mut scene, path) = (Scene::default(), "/image/v2/metadefs/namespaces");
+    let mut scene = Scene::default();
+    let path = "/image/v2/metadefs/namespaces";
     let shown = scene.call("member", &format!("GET {path}/k?resource_type=k")).value();
     assert_eq!(shown["properties"], json!({"x:k": {"title": "K", "type": "string"}}));
     let mut tags_after = |headers| {

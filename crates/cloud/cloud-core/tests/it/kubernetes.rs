@@ -6,13 +6,15 @@ use serde_json::Value;
 
 /// A line is `REQUEST -> STATUS`, and then any of `/pointer=JSON`, `/pointer#LENGTH` and `/pointer>name`.
 fn play(driver: &str) {
-    let (mut scene, mut count) = (Scene::default(), 0);
+    let mut scene = Scene::default();
+    let mut count = 0;
     let script =
         include_str!("../golden/kubernetes.txt").split("\n## ").find(|part| part.starts_with(driver));
     for line in script.unwrap().lines().skip(1).filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (request, expected) = line.split_once(" -> ").unwrap();
         let answer = scene.call("member", request);
-        let (body, mut words) = (answer.value(), expected.split(' '));
+        let body = answer.value();
+        let mut words = expected.split(' ');
         assert_eq!(answer.status.to_string(), words.next().unwrap(), "{line}\n{body}");
         for word in words {
             let (pointer, rest) = word.split_at(word.find(['=', '#', '>']).unwrap());

@@ -51,7 +51,8 @@ fn markers(answer: &Answer) -> Vec<String> {
 
 /// Plays the lines of `lists.txt` that begin with a method, and gives the others.
 fn scene() -> (Scene, Vec<&'static str>) {
-    let (mut scene, mut checks) = (Scene::default(), Vec::new());
+    let mut scene = Scene::default();
+    let mut checks = Vec::new();
     for line in include_str!("lists.txt").lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         let (user, request) = line.split_once(' ').unwrap();
         if request.starts_with(['/', '@']) {
@@ -73,7 +74,8 @@ fn scene() -> (Scene, Vec<&'static str>) {
 #[test]
 fn every_list_comes_in_pages_and_ends() {
     let (mut scene, _) = scene();
-    let (mut walked, mut wrong) = (0, Vec::new());
+    let mut walked = 0;
+    let mut wrong = Vec::new();
     for (service, route) in SERVICES.iter().flat_map(|s| s.routes.iter().map(move |r| (s, r))) {
         let path = format!("{}{}", service.prefix, route.path.trim_end_matches('/'));
         let path = path.replace("{project_id}", "$project").replace("{server_id}", "$servers");
@@ -93,7 +95,8 @@ fn every_list_comes_in_pages_and_ends() {
         walked += 1;
         // Horizon takes the last item for the marker until a page is empty. Other clients follow the links.
         for follows_links in [false, true] {
-            let (mut all, mut seen) = (markers(&whole), Vec::new());
+            let mut all = markers(&whole);
+            let mut seen = Vec::new();
             let mut next = Some(format!("{path}?{query}limit=1"));
             while let Some(target) = next.filter(|_| seen.len() <= all.len()) {
                 let answer = scene.call("admin", &format!("GET {target}"));
@@ -172,7 +175,8 @@ fn usage_ends_now_and_its_pages_add_up() {
             "/compute/v2.1/os-simple-tenant-usage/$project?start=2027-01-01T01:00:00%2B01:00&end=2030-01-01";
         scene.call("member", &format!("GET {path}{query}")).value()["tenant_usage"].take()
     };
-    let (whole, first) = (usage(""), usage("&limit=1"));
+    let whole = usage("");
+    let first = usage("&limit=1");
     assert_eq!(whole["start"], "2027-01-01T00:00:00.000000");
     assert!(whole["total_hours"].as_f64().unwrap() < 0.01, "{whole}");
     assert_eq!(first["total_hours"], first["server_usages"][0]["hours"]);

@@ -103,7 +103,8 @@ fn a_token_ends_with_its_time_its_user_its_project_and_its_role() {
     assert_eq!(status(&mut w, &t), 401);
     assert_eq!(w.login(World::password("u", "pw"), Value::Null).status, 401);
     // Taken back, and nothing but it.
-    let (one, two) = (w.token("u", "new", None), w.token("u", "new", None));
+    let one = w.token("u", "new", None);
+    let two = w.token("u", "new", None);
     let request = w.request(
         Delete,
         "/v3/auth/tokens",

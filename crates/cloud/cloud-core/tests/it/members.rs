@@ -142,7 +142,8 @@ fn a_leader_learns_the_job_clients_of_those_before_it_and_a_former_one_records_n
 fn the_leader_hears_of_an_upload_at_another_member_until_its_image_is_deleted() {
     let mut w = World::new(3);
     let image = w.post("/image/v2/images", json!({"disk_format": "raw", "container_format": "bare"}));
-    let (path, admin) = (format!("/image/v2/images/{}", image["id"].as_str().unwrap()), w.admin.clone());
+    let path = format!("/image/v2/images/{}", image["id"].as_str().unwrap());
+    let admin = w.admin.clone();
     let headers = [("x-auth-token", admin.as_str()), ("content-type", "application/octet-stream")];
     let request = w.request(Put, &format!("{path}/file"), &headers, &Value::Null);
     let Some(Flow::Store { ticket, .. }) = Flow::take(&mut w.send(1, request).unwrap()) else {
@@ -177,7 +178,9 @@ fn each_restore_is_a_new_incarnation_that_supersedes_its_ancestors() {
         let restore = |keys: &mut _| randoms.iter().for_each(|n| drop(reincarnate(&[1; 32], keys, [*n; 32])));
         incarnation(&World::on(1, Options::default(), restore)).unwrap()
     };
-    let (original, first, second) = (restored(&[]), restored(&[7]), restored(&[8]));
+    let original = restored(&[]);
+    let first = restored(&[7]);
+    let second = restored(&[8]);
     assert!(original.former.is_empty() && first.id != second.id);
     assert_eq!([&first.former, &second.former], [&[original.id].into(); 2]);
     assert_eq!(restored(&[7, 9]).former, [original.id, first.id].into());
@@ -200,9 +203,10 @@ fn a_cloud_gets_its_incarnation_when_it_is_finalized() {
 #[test]
 fn a_new_password_of_a_restore_needs_no_second_factor() {
     World::on(1, Options::default(), |keys| {
-        let (keys, vault) = (&mut keys.clone(), cloud_state::vault::Vault::new(&[1; 32]));
-        let (mut state, mut batch) =
-            (cloud_state::State::take(&vault, &mut keys.clone()), replica::Batch::default());
+        let keys = &mut keys.clone();
+        let vault = cloud_state::vault::Vault::new(&[1; 32]);
+        let mut state = cloud_state::State::take(&vault, &mut keys.clone());
+        let mut batch = replica::Batch::default();
         let mut admin = state.identity.users.iter().find(|user| user.name == "admin").unwrap().clone();
         admin.options.insert("multi_factor_auth_enabled".into(), json!(true));
         state.identity.users.put(admin.clone());

@@ -73,7 +73,8 @@ fn answers_have_the_form_of_stocks() {
         let (status, kind) = status.split_once(':').unwrap_or((status, ""));
         let body = rest.first().map_or(Value::Null, |b| serde_json::from_str(&filled(b, &ids)).unwrap());
         let answer = request(&mut w, filled(who, &ids).as_str(), method, &filled(target, &ids), &body);
-        let (ours, status) = (answer.value(), status.parse::<u64>().unwrap());
+        let ours = answer.value();
+        let status = status.parse::<u64>().unwrap();
         let is_kind = kind.is_empty() || ours["NeutronError"]["type"] == kind;
         if u64::from(answer.status) != status || !is_kind {
             wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));

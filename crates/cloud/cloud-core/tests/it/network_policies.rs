@@ -36,7 +36,8 @@ fn share(object_type: &str, object: &str, action: &str, target: &str) -> String 
 
 #[test]
 fn a_shared_network_is_used_by_its_target_and_changed_by_its_owner() {
-    let (s, grant) = (&mut Scene::default(), share("network", "$networks", "shared", "^project"));
+    let s = &mut Scene::default();
+    let grant = share("network", "$networks", "shared", "^project");
     let script = format!(
         r#"stranger 404 GET networks/$networks
         stranger 400 {grant}
@@ -168,7 +169,8 @@ fn a_ports_policy_goes_before_its_networks_and_an_imposed_one_stays() {
 
 #[test]
 fn a_forwarding_holds_its_router_and_goes_with_its_port() {
-    let (s, path) = (&mut Scene::default(), "floatingips/$floatingips/port_forwardings");
+    let s = &mut Scene::default();
+    let path = "floatingips/$floatingips/port_forwardings";
     let new = r#"{"port_forwarding":{"external_port":80,"internal_port":8080,"internal_port_id":"$ports"}}"#;
     let script = format!(
         r#"member 201 POST {path} {new} => web

@@ -163,7 +163,8 @@ fn subports_move_with_a_server_and_outlive_it() {
     let port = cloud_network::interfaces(s.state(), &server).remove(0).port;
     let subports = json!([{"port_id": "$spare-port", "segmentation_type": "vlan", "segmentation_id": 9}]);
     make(s, "member", "trunk", json!({"port_id": port, "sub_ports": subports}), 201);
-    let (mut state, now) = (s.state().clone(), Default::default());
+    let mut state = s.state().clone();
+    let now = Default::default();
     let hosts = |state: &cloud_state::State| {
         let subport = state.network.ports.get(&s.names["$spare-port"]).unwrap();
         subport.hosts().cloned().collect::<Vec<_>>().join(" ")
@@ -204,8 +205,8 @@ fn a_port_has_stateless_groups_or_stateful_ones() {
         json!({"network_id": "$networks", "security_groups": [group["id"]], "binding:host_id": "node"});
     let port = make(s, "admin", "port", port, 201);
     assert!(planned(s, id(&port)).unwrap().is_stateless);
-    let (update, body) =
-        (format!("PUT security-groups/{}", id(&group)), json!({"security_group": {"stateful": true}}));
+    let update = format!("PUT security-groups/{}", id(&group));
+    let body = json!({"security_group": {"stateful": true}});
     request(s, "member", &update, body.clone(), 409);
     request(s, "member", &format!("DELETE ports/{}", id(&port)), Value::Null, 204);
     assert_eq!(request(s, "member", &update, body, 200)["security_group"]["stateful"], true);

@@ -11,7 +11,8 @@ pub fn all() -> Vec<String> {
 /// Asks each in a scene of its own, and names all whose status is wrong.
 #[track_caller]
 pub fn expect(user: &str, lines: impl IntoIterator<Item = impl AsRef<str>>, is_right: fn(u16) -> bool) {
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     for line in lines {
         let answer = Scene::default().call(user, line.as_ref());
         if !is_right(answer.status) {
@@ -110,7 +111,8 @@ fn a_reader_reads_and_changes_nothing() {
 /// Each id in a path or a body becomes that of the other project's thing, one at a time.
 #[test]
 fn no_id_of_another_project_is_taken() {
-    let (names, mut lines) = (Scene::default().names, Vec::new());
+    let names = Scene::default().names;
+    let mut lines = Vec::new();
     // (Default limits are the same for all.)
     for line in all().iter().filter(|l| !l.ends_with("/defaults")) {
         for (at, _) in line.match_indices('$') {
@@ -187,7 +189,8 @@ fn no_value_in_a_request_causes_a_panic() {
     for sample in request_samples() {
         let sample = String::from_utf8(sample).unwrap();
         let words: Vec<&str> = sample.splitn(3, ' ').collect();
-        let (mut parts, mut body) = (Vec::new(), Value::Null);
+        let mut parts = Vec::new();
+        let mut body = Value::Null;
         if let Some(text) = words.get(2) {
             body = serde_json::from_str(text).unwrap();
             pointers(&body, String::new(), &mut parts);

@@ -73,7 +73,8 @@ impl Store {
         }
         let Running { member, number, job, is_ending } =
             self.running.swap_remove(self.rng.index(self.running.len()));
-        let (fails, does) = (self.rng.percent(self.failure_rate), self.rng.percent(50));
+        let fails = self.rng.percent(self.failure_rate);
+        let does = self.rng.percent(50);
         let mut outcome = JobOutcome::Failed { why: "the store is ill".into(), again: true };
         if !fails && !is_ending || does {
             let done = self.execute(&job, is_ending);

@@ -39,13 +39,15 @@ fn follow(scene: &mut Scene, mirror: &mut Mirror, known: &mut DesiredHostState, 
 
 #[test]
 fn the_parts_give_the_whole_state_after_each_kind_of_change() {
-    let (mut mirror, mut first) = (Mirror::default(), DesiredHostState::default());
+    let mut mirror = Mirror::default();
+    let mut first = DesiredHostState::default();
     follow(&mut Scene::default(), &mut mirror, &mut first, "nothing");
     assert!(!first.servers.is_empty() && !first.network.routers.is_empty());
     let lines = of_member().map(|line| ("member", line)).chain(of_admin().map(|line| ("admin", line)));
     let mut changed = 0;
     for (user, line) in lines.filter(|(_, line)| !line.starts_with("GET")) {
-        let (mut scene, mut known) = (Scene::default(), first.clone());
+        let mut scene = Scene::default();
+        let mut known = first.clone();
         scene.call(user, line);
         follow(&mut scene, &mut mirror.clone(), &mut known, line);
         changed += usize::from(known != first);
@@ -85,7 +87,8 @@ fn a_question_comes_with_the_poll_and_times_out_without_a_reply() {
     let network = site.network();
     let path = format!("/compute/v2.1/servers/{}/action", site.create(&network, 1));
     let Site { w, agents, .. } = &mut site;
-    let (agent, admin) = (&mut agents[0], w.admin.clone());
+    let agent = &mut agents[0];
+    let admin = w.admin.clone();
     agent.catch_up(w, 1);
     for replies in [true, false] {
         let request =

@@ -52,7 +52,8 @@ fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
     assert_refused(&update(&mut w, json!({"names": ["*"]})), 400, "no DNS name");
     assert_refused(&update(&mut w, json!({"names": vec!["a"; 33]})), 400, "at most");
     assert_refused(&update(&mut w, json!({"mood": "required"})), 400, "unknown field");
-    let (admin, bad) = (w.admin.clone(), json!({"names": [], "certificate": {"chain": "", "key": ""}}));
+    let admin = w.admin.clone();
+    let bad = json!({"names": [], "certificate": {"chain": "", "key": ""}});
     assert_refused(&request_by(&mut w, "http", &admin, Put, "/compute/tls", &bad), 400, "only over TLS");
     assert_refused(
         &request_by(&mut w, "https", &admin, Put, "/compute/tls", &bad),
@@ -66,7 +67,8 @@ fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
 
 #[test]
 fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
-    let (mut w, ca) = (World::new(1), Fingerprint::of(b"api chain"));
+    let mut w = World::new(1);
+    let ca = Fingerprint::of(b"api chain");
     let old = admit(&mut w, "old");
     update(&mut w, json!({"mode": "optional"}));
     let new = admit(&mut w, "new");
@@ -97,8 +99,8 @@ fn new_cas_are_used_only_when_each_agent_knows_them() {
     assert_eq!(take(&mut w, "prepare").status, 204);
     assert_refused(&take(&mut w, "forget"), 400, "not in use yet");
     assert_refused(&take(&mut w, "switch"), 409, "agent of h");
-    let (level, pins) =
-        (CloudLevel::NEWEST.to_string(), w.members[0].state().tls_roots().unwrap().pins().to_string());
+    let level = CloudLevel::NEWEST.to_string();
+    let pins = w.members[0].state().tls_roots().unwrap().pins().to_string();
     let headers = [("x-auth-token", &*secret), (HEADER, &level), (tls_core::OFFER_HEADER, &pins)];
     let request = w.request(Method::Post, "/compute/agents/h/told", &headers, &json!({}));
     assert!(w.send(0, request).unwrap().status < 300);

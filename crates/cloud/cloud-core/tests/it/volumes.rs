@@ -68,7 +68,8 @@ pub fn world(members: usize) -> World {
 
 #[test]
 fn a_volume_is_attached_and_its_server_keeps_it() {
-    let (mut w, mut s) = (world(1), Store::new(1));
+    let mut w = world(1);
+    let mut s = Store::new(1);
     let c = Client::new(&mut w, "c");
     let v = c.volume(&mut w, json!({"size": 1}));
     assert_eq!(c.status(&mut w, &v), "creating");
@@ -113,8 +114,10 @@ fn a_volume_is_attached_and_its_server_keeps_it() {
 
 #[test]
 fn limits_hold_to_the_last_gigabyte_and_others_see_nothing() {
-    let (mut w, mut s) = (world(1), Store::new(1));
-    let (c, d) = (Client::new(&mut w, "c"), Client::new(&mut w, "d"));
+    let mut w = world(1);
+    let mut s = Store::new(1);
+    let c = Client::new(&mut w, "c");
+    let d = Client::new(&mut w, "d");
     let v = c.volume(&mut w, json!({"size": 999}));
     assert_eq!(c.call(&mut w, Post, "volumes", json!({"volume": {"size": 2}})).0, 413);
     c.volume(&mut w, json!({"size": 1}));
@@ -137,10 +140,13 @@ fn limits_hold_to_the_last_gigabyte_and_others_see_nothing() {
 
 /// One thing that somebody may want, whether it is possible or not.
 fn anything(w: &mut World, s: &mut Store, c: &Client, image: &str) {
-    let (volumes, snapshots) = (c.ids(w, "volumes"), c.ids(w, "snapshots"));
+    let volumes = c.ids(w, "volumes");
+    let snapshots = c.ids(w, "snapshots");
     let backups = c.ids(w, "backups");
     let mut one = |all: &[String]| all.get(s.rng.index(all.len())).cloned().unwrap_or_else(|| "none".into());
-    let (v, snap, b) = (one(&volumes), one(&snapshots), one(&backups));
+    let v = one(&volumes);
+    let snap = one(&snapshots);
+    let b = one(&backups);
     let action = format!("volumes/{v}/action");
     let (method, rest, body) = match s.rng.below(19) {
         0 | 1 => (Post, "volumes".into(), json!({"volume": {"size": 1}})),
@@ -178,7 +184,8 @@ fn heal(w: &mut World, s: &mut Store) {
 }
 
 fn run(seed: u64) {
-    let (mut w, mut s) = (world(3), Store::new(seed));
+    let mut w = world(3);
+    let mut s = Store::new(seed);
     let admin = w.admin.clone();
     let c = Client::new(&mut w, "c");
     let limits = json!({"quota_set": {"volumes": 12, "gigabytes": 60, "snapshots": 8, "backups": 8}});
@@ -202,7 +209,8 @@ fn run(seed: u64) {
     let all = c.ok(&mut w, Get, "volumes/detail", Value::Null);
     let all = all["volumes"].as_array().unwrap().clone();
     for v in &all {
-        let (id, status) = (v["id"].as_str().unwrap(), v["status"].as_str().unwrap());
+        let id = v["id"].as_str().unwrap();
+        let status = v["status"].as_str().unwrap();
         let has_ended =
             matches!(status, "available" | "reserved" | "error" | "error_extending" | "error_restoring");
         assert!(has_ended, "seed {seed}: {id} is {status}");

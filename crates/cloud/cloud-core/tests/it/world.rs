@@ -241,7 +241,8 @@ impl World {
         let id = |v: &Value, what: &str| v[what]["id"].as_str().unwrap().to_owned();
         let user = self.post("/v3/users", json!({"user": {"name": name, "password": "pw"}}));
         let project = self.post("/v3/projects", json!({"project": {"name": name}}));
-        let (user, project) = (id(&user, "user"), id(&project, "project"));
+        let user = id(&user, "user");
+        let project = id(&project, "project");
         let role = self.role(role);
         self.put(&format!("/v3/projects/{project}/users/{user}/roles/{role}"));
         (user, project)

@@ -55,7 +55,8 @@ pub fn list(
     state: &State,
     Query(query): Query<NamespacesQuery>,
 ) -> Result<Success<Namespaces>, Halt> {
-    let (all, request) = (&state.image.namespaces, ctx.request);
+    let all = &state.image.namespaces;
+    let request = ctx.request;
     let types = query.resource_types.as_deref().filter(|types| !types.is_empty());
     let matches = |namespace: &Namespace| {
         is_visible(ctx, namespace)

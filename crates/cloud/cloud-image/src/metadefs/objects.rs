@@ -41,7 +41,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Objects>, Halt> {
 
 /// `GET .../{namespace}/objects/{name}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<ObjectResponse>, Halt> {
-    let (namespace, name) = (find(ctx, state)?, ctx.param("name"));
+    let namespace = find(ctx, state)?;
+    let name = ctx.param("name");
     let object = namespace.objects.get(name).ok_or_else(|| missing(WHAT, name))?;
     Ok(Success::new(view(namespace, name, object, "")))
 }

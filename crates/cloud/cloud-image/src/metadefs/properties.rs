@@ -38,7 +38,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Properties>, Halt> {
 
 /// `GET .../{namespace}/properties/{name}`.
 pub fn show(ctx: &Ctx<'_>, state: &State, Query(query): Query<PrefixQuery>) -> Result<Success<Json>, Halt> {
-    let (namespace, name) = (find(ctx, state)?, ctx.param("name"));
+    let namespace = find(ctx, state)?;
+    let name = ctx.param("name");
     let found = name.strip_prefix(associations::prefix(namespace, &query));
     let found = found.and_then(|name| namespace.properties.get_key_value(name));
     let (name, definition) = found.ok_or_else(|| missing(WHAT, name))?;

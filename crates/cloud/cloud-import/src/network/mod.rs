@@ -57,7 +57,9 @@ fn qos_of(all: &Tables, r: Record<'_>) -> Result<Option<String>, Fault> {
 }
 
 pub fn address_scope(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (id, project, name) = (r.uuid("id")?, r.text("project_id"), r.text("name"));
+    let id = r.uuid("id")?;
+    let project = r.text("project_id");
+    let name = r.text("name");
     let scopes = &mut import.state.network.scopes;
     check_new(scopes, &id)?;
     scopes.put(Scope { id, project, name, version: r.parse("ip_version")?, shared: false });
@@ -91,7 +93,8 @@ pub fn subnet_pool(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> 
 }
 
 fn wire(import: &mut Import<'_>, r: Record<'_>) -> Result<Wire, Fault> {
-    let (all, physical) = (&import.state.network, r.text("provider:physical_network"));
+    let all = &import.state.network;
+    let physical = r.text("provider:physical_network");
     let number = |max: u32| {
         let number = r.parse("provider:segmentation_id")?;
         if (1..=max).contains(&number) {
@@ -131,7 +134,8 @@ fn wire(import: &mut Import<'_>, r: Record<'_>) -> Result<Wire, Fault> {
 /// Stock's `shared` depends on who asks, so the RBAC policies set that.
 pub fn network(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     check_new(&import.state.network.networks, r.str("id"))?;
-    let (wire, external) = (wire(import, r)?, r.flag("router:external", false));
+    let wire = wire(import, r)?;
+    let external = r.flag("router:external", false);
     if r.flag("vlan_transparent", false) {
         import.note("It drops its guests' own VLAN tags here. Use a trunk.");
     }
@@ -207,7 +211,9 @@ pub fn subnet(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 
 pub fn security_group(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
     let all = &mut import.state.network;
-    let (id, project, name) = (r.uuid("id")?, r.text("project_id"), r.text("name"));
+    let id = r.uuid("id")?;
+    let project = r.text("project_id");
+    let name = r.text("name");
     check_new(&all.groups, &id)?;
     // A project gets one as soon as somebody looks.
     let own = all.groups.by(GroupsBy::Name(&project, "default")).next().filter(|_| name == "default");
@@ -228,10 +234,13 @@ pub fn security_group_rule(import: &mut Import<'_>, r: Record<'_>) -> Result<(),
     if r.nonempty("remote_address_group_id").is_some() {
         return refuse("This cloud has no address groups. Make a rule for each of the group's addresses.");
     }
-    let (all, rule) = (&mut import.state.network, checks::rule(import.ctx, &r.only(FIELDS).into())?);
+    let all = &mut import.state.network;
+    let rule = checks::rule(import.ctx, &r.only(FIELDS).into())?;
     let group = need(&all.groups, "security group", r.str("security_group_id"))?;
     rule.remote.as_deref().map(|id| need(&all.groups, "remote group", id)).transpose()?;
-    let (id, project, group) = (r.uuid("id")?, group.project.clone(), group.id.clone());
+    let id = r.uuid("id")?;
+    let project = group.project.clone();
+    let group = group.id.clone();
     check_new(&all.rules, &id)?;
     all.rules.put(GroupRule { id, project, group, meta: r.meta()?, ..rule });
     Ok(())

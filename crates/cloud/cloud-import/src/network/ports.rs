@@ -30,7 +30,8 @@ fn owner(stocks: &str) -> &str {
 }
 
 fn fixed_ip(all: &Tables, network: &str, r: Record<'_>) -> Result<Fixed, Fault> {
-    let (subnet, address) = (need(&all.subnets, "subnet", r.str("subnet_id"))?, r.parse("ip_address")?);
+    let subnet = need(&all.subnets, "subnet", r.str("subnet_id"))?;
+    let address = r.parse("ip_address")?;
     if subnet.network != network || !subnet.cidr.contains::<&IpAddr>(&address) {
         return refuse(format!("Its address {address} is not in its network."));
     }
@@ -106,7 +107,9 @@ pub fn is_unfiltered_only_here(state: &State, r: Record<'_>) -> bool {
 }
 
 pub fn trunk(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, id, parent) = (&mut import.state.network, r.uuid("id")?, r.uuid("port_id")?);
+    let all = &mut import.state.network;
+    let id = r.uuid("id")?;
+    let parent = r.uuid("port_id")?;
     check_new(&all.trunks, &id)?;
     let mut ports = r.each("sub_ports", |sub| {
         let tag = sub.parse("segmentation_id")?;
@@ -120,7 +123,9 @@ pub fn trunk(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
         let trunk = Some(TrunkRole { trunk: id.clone(), parent: parent.clone(), vlan });
         all.ports.put(Port { trunk, ..need(&all.ports, "port", &port)?.clone() });
     }
-    let (project, name, up) = (r.text("project_id"), r.text("name"), r.flag("admin_state_up", true));
+    let project = r.text("project_id");
+    let name = r.text("name");
+    let up = r.flag("admin_state_up", true);
     all.trunks.put(Trunk { id, project, name, parent, up, meta: r.meta()? });
     Ok(())
 }
@@ -132,7 +137,8 @@ fn own_port<'t>(all: &'t Tables, device: &str, owner: &str) -> Result<&'t Port, 
 }
 
 pub fn router(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, id) = (&mut import.state.network, r.uuid("id")?);
+    let all = &mut import.state.network;
+    let id = r.uuid("id")?;
     check_new(&all.routers, &id)?;
     if r.list("external_gateways").count() > 1 {
         return refuse("It has several gateways, and a router here has one. Remove the others.");
@@ -162,7 +168,8 @@ pub fn router(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
 
 /// With its forwarded ports in `port_forwardings`.
 pub fn floating_ip(import: &mut Import<'_>, r: Record<'_>) -> Result<(), Fault> {
-    let (all, id) = (&mut import.state.network, r.uuid("id")?);
+    let all = &mut import.state.network;
+    let id = r.uuid("id")?;
     check_new(&all.floating, &id)?;
     let holder = own_port(all, &id, "network:floatingip")?;
     let router = || need(&all.routers, "router", r.str("router_id")).map(|router| router.id.clone());

@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn a_question_outlives_a_poll_that_nobody_reads() {
-        let (hosts, now) = (Hosts::default(), Utime::from_secs(1));
+        let hosts = Hosts::default();
+        let now = Utime::from_secs(1);
         let query = || hosts.query(now, 7, "a", "server", QuestionKind::Console(None));
         assert_eq!(query(), QueryStatus::Pending);
         assert_eq!([hosts.exchange("a", vec![]).len(), hosts.exchange("a", vec![]).len()], [1, 1]);
@@ -173,7 +174,8 @@ mod tests {
 
     #[test]
     fn a_host_is_silent_after_a_minute_of_this_leaders_time() {
-        let (h, at) = (Hosts::default(), Utime::from_secs);
+        let h = Hosts::default();
+        let at = Utime::from_secs;
         h.tick(at(100));
         assert!(!h.is_silent(at(100), "a"));
         for s in (105..=160).step_by(5) {

@@ -351,7 +351,8 @@ impl Server {
     }
     /// The room that it takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
     pub fn used(&self) -> Used {
-        let (new, old) = (&self.size, self.old_size.as_ref().unwrap_or(&self.size));
+        let new = &self.size;
+        let old = self.old_size.as_ref().unwrap_or(&self.size);
         let has_disk = self.disks.first().is_none_or(|d| d.volume().is_none());
         let root = |z: &Size| if has_disk { z.disk_gib } else { 0 };
         let disk = |z: &Size| root(z) + z.ephemeral_gib + z.swap_mib.div_ceil(1024);

@@ -112,7 +112,8 @@ mod tests {
     #[test]
     fn a_password_is_known_until_it_changes() {
         let mut l = Logins::new([1; 32]);
-        let (now, p) = (Utime { sec: 10, nsec: 0 }, Password::new("p"));
+        let now = Utime { sec: 10, nsec: 0 };
+        let p = Password::new("p");
         l.checked(&PasswordRules::default(), now, "u", &p, "hash", true);
         assert!(l.is_known("u", &p, "hash"));
         assert!(!l.is_known("u", &p, "other") && !l.is_known("v", &p, "hash"));

@@ -61,7 +61,8 @@ impl Eq for Condition {}
 /// write their rules so, and an engine that runs in linear time has no look-ahead.
 fn conditions(pattern: &str) -> Result<Vec<Condition>, String> {
     let anchored = |part: &str| Regex::new(part).and_then(|_| Regex::new(&format!("^(?:{part})")));
-    let (mut rest, mut all) = (pattern.strip_prefix('^').unwrap_or(pattern), Vec::new());
+    let mut rest = pattern.strip_prefix('^').unwrap_or(pattern);
+    let mut all = Vec::new();
     while let Some(inner) = rest.strip_prefix("(?=").or(rest.strip_prefix("(?!")) {
         // The group ends at the first parenthesis before which it is a whole pattern.
         let mut ends = inner.match_indices(')').map(|(at, _)| at);

@@ -33,8 +33,8 @@ impl Tables {
     }
     /// Removes a project or domain, with all that only makes sense in it.
     pub fn drop_project(&mut self, id: &str) {
-        let (project, domain) =
-            (AssignmentTarget::Project(id.to_owned()), AssignmentTarget::Domain(id.to_owned()));
+        let project = AssignmentTarget::Project(id.to_owned());
+        let domain = AssignmentTarget::Domain(id.to_owned());
         self.assignments.remove_all(|a| a.target == project || a.target == domain);
         self.credentials.remove_all(|c| c.project == id);
         self.trusts.remove_by(TrustsBy::Project(id));

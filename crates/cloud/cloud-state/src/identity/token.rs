@@ -100,7 +100,8 @@ impl Decode for Token {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (version, mut d) = d.open("token", 2)?;
         let user = d.get()?;
-        let (kind, id) = (d.u8()?, d.get::<String>()?);
+        let kind = d.u8()?;
+        let id = d.get::<String>()?;
         let scope = match kind {
             0 => Scope::None,
             1 => Scope::Project(id),
@@ -108,8 +109,11 @@ impl Decode for Token {
             3 => Scope::System,
             n => return Err(DencError::Invalid { what: "scope of a token", value: n.into() }),
         };
-        let (methods, issued, expires) = (d.get()?, d.u64()?, d.u64()?);
-        let (audit, credential) = (d.get()?, d.get()?);
+        let methods = d.get()?;
+        let issued = d.u64()?;
+        let expires = d.u64()?;
+        let audit = d.get()?;
+        let credential = d.get()?;
         let trust = if version >= 2 { Some(d.get()?) } else { None };
         Ok(Token { user, scope, methods, issued, expires, audit, credential, trust })
     }

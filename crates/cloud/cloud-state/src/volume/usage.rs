@@ -102,7 +102,8 @@ impl Tables {
     }
     /// Stores a record, in the place of one with its key.
     pub fn save<R: Charged>(&mut self, row: R) {
-        let (old, new) = (R::table(self).get(&row.key()).map(R::charge), row.charge());
+        let old = R::table(self).get(&row.key()).map(R::charge);
+        let new = row.charge();
         let is_same = old.as_ref().is_some_and(|o| o.project == new.project && o.counts == new.counts);
         if !is_same {
             if let Some(old) = old {

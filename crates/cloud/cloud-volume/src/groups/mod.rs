@@ -217,7 +217,8 @@ pub fn update(
     UpdateGroup { group: body }: UpdateGroup,
 ) -> Result<Accepted, Halt> {
     let group = find::group(ctx, state, ctx.param("group_id"))?.clone();
-    let (added, removed) = (volume_ids(&body.add_volumes), volume_ids(&body.remove_volumes));
+    let added = volume_ids(&body.add_volumes);
+    let removed = volume_ids(&body.remove_volumes);
     if body.name.is_none() && body.description.is_none() && added.is_empty() && removed.is_empty() {
         return Err(invalid("Give a name, a description, add_volumes or remove_volumes.").into());
     }
@@ -241,7 +242,8 @@ pub fn update(
         }
         state.volume.save(Volume { group: None, updated, ..v });
     }
-    let (name, description) = (body.name.or(group.name), body.description.or(group.description));
+    let name = body.name.or(group.name);
+    let description = body.description.or(group.description);
     state.volume.save(Group { name, description, ..group });
     Ok(Accepted::EMPTY)
 }

@@ -56,7 +56,8 @@ fn forget_project(all: &mut Tables, project: &str) {
 
 /// It runs before each commit.
 pub fn follow_groups(state: &mut State) {
-    let (projects, all) = (&state.identity.projects, &mut state.volume);
+    let projects = &state.identity.projects;
+    let all = &mut state.volume;
     projects.changed_keys().filter(|id| projects.get(id).is_none()).for_each(|id| forget_project(all, id));
     if !all.is_changed() {
         return;

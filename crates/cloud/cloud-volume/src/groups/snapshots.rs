@@ -109,7 +109,8 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
 /// `POST .../group_snapshots/{group_snapshot_id}/action`.
 pub fn reset_status(ctx: &Ctx<'_>, state: &mut State, body: GroupSnapshotAction) -> Result<Accepted, Halt> {
     need_admin(ctx, "group:reset_group_snapshot_status")?;
-    let (whole, status) = (named(ctx, state)?.clone(), super::stored(body.reset_status.status));
+    let whole = named(ctx, state)?.clone();
+    let status = super::stored(body.reset_status.status);
     state.volume.group_snapshots.put(GroupSnapshot { status, is_busy: false, ..whole });
     Ok(Accepted::EMPTY)
 }

@@ -226,7 +226,8 @@ fn verbatim(text: &str, line: usize) -> &str {
 
 impl Reader {
     fn new(text: &str, dir: &Path) -> anyhow::Result<Reader> {
-        let (mut sections, mut warnings) = (BTreeMap::<String, Values>::new(), Vec::new());
+        let mut sections = BTreeMap::<String, Values>::new();
+        let mut warnings = Vec::new();
         let mut current = DEFAULT.to_owned();
         for (line, statement) in conf::statements(text)? {
             match statement {
@@ -300,7 +301,8 @@ impl Reader {
     }
 
     fn glance(&mut self, default: &mut Section) -> anyhow::Result<()> {
-        let (mut section, mut store) = (self.take("glance_store"), Storage::default().images);
+        let mut section = self.take("glance_store");
+        let mut store = Storage::default().images;
         let shows = default.flag("show_image_direct_url")?;
         default.fixed("default_store", "rbd")?;
         if shows.is_none() && section.values.is_empty() {
@@ -321,7 +323,8 @@ impl Reader {
     }
 
     fn nova(&mut self) -> anyhow::Result<()> {
-        let (mut section, mut store) = (self.take("libvirt"), Storage::default().disks);
+        let mut section = self.take("libvirt");
+        let mut store = Storage::default().disks;
         // A CPU model alone must not move the servers' disks back to the default pool.
         if section.values.keys().all(|key| cpu_keys().any(|cpu| cpu == key)) {
             self.warnings.extend(section.leftovers());
@@ -431,7 +434,8 @@ mod tests {
         for text in [GUIDE.to_owned(), format!("\u{feff}{}", GUIDE.trim_end().replace('\n', "\r\n"))] {
             let Parsed { definitions, warnings, rest } = parsed(&text).unwrap();
             let [(backend, access)] = &definitions.backends[..] else { panic!("{definitions:?}") };
-            let (images, disks) = (definitions.images.as_ref().unwrap(), definitions.disks.as_ref().unwrap());
+            let images = definitions.images.as_ref().unwrap();
+            let disks = definitions.disks.as_ref().unwrap();
             let default = Storage::default();
             assert_eq!((&backend.pool, backend.layout), (&default.backends["ceph"].pool, Default::default()));
             assert_eq!((backend.connect_timeout, &backend.secret_uuid), (None, &disks.0.secret_uuid));

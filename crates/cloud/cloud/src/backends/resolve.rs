@@ -37,7 +37,9 @@ struct Findings {
 
 /// `images` is the pool of images, if this one may be of the same cluster and have clones of them.
 async fn examine(local: Local, pool: CephPool, images: Option<String>) -> Result<Findings, Fail> {
-    let (monitors, user, mut warnings) = (Monitors::fetch(&local).await?, pool.account.entity(), Vec::new());
+    let monitors = Monitors::fetch(&local).await?;
+    let user = pool.account.entity();
+    let mut warnings = Vec::new();
     let obstacle = match disks::pool(&local, &pool.name).await {
         Ok(open) => match disks::data_pool(&open).await {
             Ok(_) => rights::missing(&open, &pool, true).await,
@@ -117,7 +119,8 @@ async fn resolve(
     access: &Access,
     images: Option<String>,
 ) -> anyhow::Result<Resolved> {
-    let (user, mut resolved) = (pool.account.user.clone(), Resolved::default());
+    let user = pool.account.user.clone();
+    let mut resolved = Resolved::default();
     let own_monitors = ceph.own_conf(&user).ok().and_then(|conf| conf.get("mon_host"));
     let mut options =
         access.options.clone().filter(|options| options.get("mon_host") != own_monitors.as_ref());
@@ -204,7 +207,8 @@ async fn prepare(
         let resolved = resolve(ceph, requests, pool, access, images).await;
         (name, resolved)
     });
-    let (mut update, mut warnings) = (Update::default(), Vec::new());
+    let mut update = Update::default();
+    let mut warnings = Vec::new();
     for (name, resolved) in join_all(parts).await {
         let resolved = resolved.with_context(|| name.clone())?;
         if let Some(obstacle) = resolved.obstacle.as_ref().filter(|_| is_strict) {
@@ -280,7 +284,8 @@ pub async fn apply_cloud_conf(
     // A member that joins has a copy of another one's file.
     let is_copy =
         ceph.storage(|s| !s.applied.contains_key(&member) && s.applied.values().any(|d| *d == digest));
-    let (mut update, mut warnings) = (Update::default(), Vec::new());
+    let mut update = Update::default();
+    let mut warnings = Vec::new();
     if !is_copy && !is_applied() {
         definitions.read_files()?;
         (update, warnings) = prepare(ceph, requests, definitions, false).await?;
@@ -344,7 +349,8 @@ pub struct Summary {
 /// All backends, as this member sees them.
 pub fn summaries(requests: &Requests) -> Vec<Summary> {
     let machine = requests.raft_group.machine();
-    let (local, all) = (machine.local(), &machine.state().volume);
+    let local = machine.local();
+    let all = &machine.state().volume;
     let summaries = all.storage().backends.values().map(|backend| {
         let (state, reason) = match (&backend.disabled, local.backends.get(&backend.name)) {
             (Some(reason), _) => ("disabled", Some(reason.clone())),

@@ -177,7 +177,8 @@ async fn copy<R: Host>(
         // A snapshot that was made elsewhere may end within a piece. The backup has zeros there.
         let missing = PIECE as usize - bytes.len();
         let bytes = if missing == 0 { bytes } else { [&bytes[..], &vec![0; missing]].concat().into() };
-        let (new, old) = (sum(&bytes), sums.borrow()[piece as usize]);
+        let new = sum(&bytes);
+        let old = sums.borrow()[piece as usize];
         if new != old {
             write(base, offset, &bytes).await?;
             sums.borrow_mut()[piece as usize] = new;

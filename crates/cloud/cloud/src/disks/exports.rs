@@ -29,7 +29,8 @@ pub async fn apply<R: Host>(
     image: &Location,
     logins: &[Login],
 ) -> Result<(), Fail> {
-    let (rados, exports) = (exports_pool.rados.clone(), Exports::new(exports_pool));
+    let rados = exports_pool.rados.clone();
+    let exports = Exports::new(exports_pool);
     let iqn: Iqn = target_name(volume).parse().map_err(failed::<Invalid>)?;
     if logins.is_empty() {
         return exports.remove(&iqn).await.map(drop).map_err(failed);

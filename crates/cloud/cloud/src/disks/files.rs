@@ -32,7 +32,9 @@ async fn fill_open<T>(
     pieces: Pieces,
     then: impl AsyncFnOnce(Result<Content, Fail>) -> Result<T, Fail>,
 ) -> Result<T, Fail> {
-    let (id, how, budget) = (new_image.id().to_owned(), Open::default(), Budget::between(images, images));
+    let id = new_image.id().to_owned();
+    let how = Open::default();
+    let budget = Budget::between(images, images);
     match tokio::join!(fill(new_image, &budget, pieces), Image::open_id(images, &id, &how)) {
         (filled, Ok(image)) => with(image, async |_: &Image<Local>| then(filled).await).await,
         (_, Err(e)) => then(Err(e).at("opening the new image")).await,
@@ -91,7 +93,8 @@ async fn send<T>(
     let mut next = range.start;
     loop {
         while next < range.end && reads.len() < AT_ONCE {
-            let (image, from) = (image.clone(), next);
+            let image = image.clone();
+            let from = next;
             let length = READ.min(range.end - from);
             reads.push_back(tokio::task::spawn_local(async move { image.read(from, length).await }));
             next += length;

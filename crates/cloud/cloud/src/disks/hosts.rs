@@ -141,8 +141,11 @@ pub async fn barrier(mut pool: Pool<Local>) -> Result<(), Fail> {
 }
 
 async fn query_primaries(pool: &Pool<Local>) {
-    let (map, locator, mut objects) = (pool.rados.map(), ObjectLocator::pool(pool.id), BTreeMap::new());
-    let (count, mut pgs) = (map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize), BTreeSet::new());
+    let map = pool.rados.map();
+    let locator = ObjectLocator::pool(pool.id);
+    let mut objects = BTreeMap::new();
+    let count = map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize);
+    let mut pgs = BTreeSet::new();
     for object in (0..64 * count).map(|n| format!("fence.{n}")) {
         let pg = map.object_to_pg(&locator, object.as_bytes()).filter(|pg| pgs.insert(*pg));
         if let Some(osd) = pg.and_then(|pg| map.acting_primary(pg)) {

@@ -64,7 +64,8 @@ async fn cut(
         let chunk = Arc::new((buffer.freeze(), budget.acquire(CHUNK as u64).await));
         md5.add(&chunk);
         sha512.add(&chunk);
-        let (new_image, offset) = (new_image.clone(), end);
+        let new_image = new_image.clone();
+        let offset = end;
         end += chunk.0.len() as u64;
         writes.begin(async move {
             for (at, part) in budget::parts(offset, &chunk.0) {
@@ -73,7 +74,8 @@ async fn cut(
             Ok(())
         })
     };
-    let (mut buffer, mut size) = (BytesMut::new(), 0);
+    let mut buffer = BytesMut::new();
+    let mut size = 0;
     while let Some(mut piece) = pieces.recv().await.ok_or_else(|| Fail::never("the file broke off"))? {
         size += piece.len() as u64;
         if size > BYTES_MAX {
@@ -90,14 +92,16 @@ async fn cut(
     }
     pass(buffer).await?;
     let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect();
-    let (checksum, sha512) = (hex(&md5.end().await?.finish()), hex(sha512.end().await?.finish().as_ref()));
+    let checksum = hex(&md5.end().await?.finish());
+    let sha512 = hex(sha512.end().await?.finish().as_ref());
     Ok(Content { size, virtual_size: size, checksum, sha512, refusal: None })
 }
 
 /// Writes a file, and seals the image if the file is whole. No write is under way afterwards. The sender of
 /// the pieces waits while too many bytes are on their way.
 pub async fn fill(new_image: ImageBuilder<Local>, budget: &Budget, pieces: Pieces) -> Result<Content, Fail> {
-    let (new_image, mut writes) = (Rc::new(new_image), Writes::default());
+    let new_image = Rc::new(new_image);
+    let mut writes = Writes::default();
     let content = cut(pieces, &new_image, budget, &mut writes).await;
     let content = writes.land().await.and(content)?;
     let new_image = Rc::into_inner(new_image).expect("all writes have ended");

@@ -14,7 +14,8 @@ const AT_ONCE: usize = 16;
 
 async fn inspect<R: Host>(pool: &Pool<R>, name: &str) -> Result<FoundImage, Errno> {
     let image = Image::open(pool, name, &Open { read_only: true, ..Open::default() }).await?;
-    let (bytes, snaps) = (image.size(), image.snaps().await);
+    let bytes = image.size();
+    let snaps = image.snaps().await;
     let watchers = pool.watchers(names::header(image.id())).await;
     image.close().await?;
     let snaps = snaps?.into_iter().map(|snap| snap.info).filter(|snap| snap.namespace.kind == snap_ns::USER);

@@ -47,7 +47,8 @@ async fn copy<R: Host>(file: &File, disk: &Image<R>, writes: &mut Writes, stop: 
     let mut from = 0;
     while let Some((at, length)) = next_data(file, from).map_err(failed)? {
         stop.check().at("formatting a disk")?;
-        let (permit, disk) = (Budget::between(disk.pool(), disk.pool()).acquire(length).await, disk.clone());
+        let permit = Budget::between(disk.pool(), disk.pool()).acquire(length).await;
+        let disk = disk.clone();
         let mut data = vec![0; length as usize];
         file.read_exact_at(&mut data, at).map_err(failed)?;
         writes.begin(async move {
@@ -102,7 +103,8 @@ fn memory_file() -> Result<File, Fail> {
 
 /// Gives a sparse file of so many bytes, which the tool has formatted.
 fn run(Tool { program, options, package }: Tool, label: Option<&str>, bytes: u64) -> Result<File, Fail> {
-    let (disk, mut errors) = (memory_file()?, memory_file()?);
+    let disk = memory_file()?;
+    let mut errors = memory_file()?;
     disk.set_len(bytes).map_err(failed)?;
     // The tools lie in `sbin`, which an ordinary user's path lacks.
     let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".into()) + ":/usr/sbin:/sbin";

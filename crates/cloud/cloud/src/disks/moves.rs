@@ -49,7 +49,8 @@ async fn make_equal<R: Host>(from: &Image<R>, to: &Image<R>, stop: &Stop) -> Res
     let pieces = &changed(from, None).await? | &changed(to, None).await?;
     let one = async |piece: u64| {
         stop.check()?;
-        let (offset, len) = (piece * PIECE, PIECE.min(size - piece * PIECE));
+        let offset = piece * PIECE;
+        let len = PIECE.min(size - piece * PIECE);
         let _reserved = Budget::between(from.pool(), to.pool()).acquire(2 * PIECE).await;
         let bytes = from.read(offset, len).await?;
         if bytes == to.read(offset, len).await? { Ok(()) } else { backups::write(to, offset, &bytes).await }

@@ -32,8 +32,10 @@ pub async fn may_read<R: Host>(pool: &Pool<R>) -> bool {
 
 /// The capability that the user lacks to read the pool's images, or with `writes` to change them.
 pub async fn missing<R: Host>(open: &Pool<R>, pool: &CephPool, writes: bool) -> Option<String> {
-    let (denied, map) = (denied_pool(open, writes).await?, open.rados.map());
-    let (rights, name) = (if writes { "rwx" } else { "rx" }, map.pool_name(denied).unwrap_or(&pool.name));
+    let denied = denied_pool(open, writes).await?;
+    let map = open.rados.map();
+    let rights = if writes { "rwx" } else { "rx" };
+    let name = map.pool_name(denied).unwrap_or(&pool.name);
     Some(format!("{} needs osd 'allow {rights} pool={name}'", pool.account.entity()))
 }
 

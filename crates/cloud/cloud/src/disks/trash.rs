@@ -15,7 +15,8 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
         opened => opened.at(pool)?,
     };
     loop {
-        let (mut result, mut is_less) = (Ok(()), false);
+        let mut result = Ok(());
+        let mut is_less = false;
         let entries = match directory::trash(&pool).await {
             // The user has put nothing there either. Work in that pool names the right.
             Err(Errno::EPERM | Errno::EACCES) => return Ok(()),

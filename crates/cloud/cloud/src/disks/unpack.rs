@@ -81,7 +81,8 @@ async fn walk_raw<R: Host>(
     for offset in pieces.into_iter().map(|piece| piece * PIECE) {
         stop.check().at(WHAT)?;
         let permit = Budget::between(file.pool(), disk.pool()).acquire(PIECE).await;
-        let (file, disk) = (file.clone(), disk.clone());
+        let file = file.clone();
+        let disk = disk.clone();
         writes.begin(async move {
             let _permit = permit;
             zeros.write(&disk, offset, read(&file, offset, PIECE.min(file.size() - offset)).await?).await
@@ -116,7 +117,8 @@ async fn walk<R: Host>(
                     let length = Extent::DATA_MAX.min(whole.length - done);
                     let extent = Extent { at: whole.at + done, length, source: whole.source.clone() };
                     let permit = Budget::between(file.pool(), disk.pool()).acquire(2 * length).await;
-                    let (file, disk) = (file.clone(), disk.clone());
+                    let file = file.clone();
+                    let disk = disk.clone();
                     writes.begin(async move {
                         let _permit = permit;
                         copy(&file, extent, &disk, zeros).await

@@ -64,7 +64,8 @@ impl<R: Host> NewImage<'_, R> {
     /// Makes it a clone of an open snapshot.
     async fn clone_of(&self, from: &Image<R>, snap: &str) -> Result<(), Fail> {
         // As in Cinder, its objects are never smaller than its parent's.
-        let (name, order) = (self.name, self.order.max(from.header().layout.order()));
+        let name = self.name;
+        let order = self.order.max(from.header().layout.order());
         let how = Create { order, ..defaults(self.pool).await? };
         match from.clone_to(snap, self.pool, name, &how, 2).await {
             // (Some users may read images, but not enter itself there. The older kind needs no more.)

@@ -18,7 +18,8 @@ pub(crate) fn check(text: &[u8]) -> Result<(), Refusal> {
     if text.to_ascii_lowercase().windows(PARENT.len()).any(|w| w == PARENT) {
         return Err(Refusal::BackingFile);
     }
-    let (mut types, mut extents) = (0, 0);
+    let mut types = 0;
+    let mut extents = 0;
     for line in String::from_utf8_lossy(text).lines().map(str::trim) {
         let refused = || Refusal::VmdkLine(line.chars().take(80).collect());
         if line.is_empty() || line.starts_with('#') {

@@ -76,7 +76,8 @@ impl Qcow2 {
             return Err(Refusal::Malformed("the cluster size").into());
         }
         let image = Qcow2 { version, size: long(24), cluster_bits, l1: long(40), codec, subclusters };
-        let (entries, needed) = (u64::from(number(36)), image.size.div_ceil(image.span()));
+        let entries = u64::from(number(36));
+        let needed = image.size.div_ceil(image.span());
         if image.size > i64::MAX as u64 || entries < needed || entries * 8 > L1_MAX {
             return Err(Refusal::Malformed("the size of the first table").into());
         }
@@ -123,7 +124,8 @@ impl Qcow2 {
 
     /// A run of a cluster with subclusters. Each of them has a bit for "here" and one for "zeroes".
     fn parts(&self, offset: u64, bits: u64, within: u64) -> Result<Run, Refusal> {
-        let (zeroes, allocated) = ((bits >> 32) as u32, bits as u32);
+        let zeroes = (bits >> 32) as u32;
+        let allocated = bits as u32;
         if zeroes & allocated != 0 || offset == 0 && allocated != 0 {
             return Err(Refusal::Malformed("the bits of subclusters"));
         }
@@ -151,7 +153,8 @@ impl Layout for Qcow2 {
         }
         let position = self.aligned(table)? + in_span / self.cluster() * self.entry_length();
         let entry = u64::from_be_bytes(file.field(position)?);
-        let (offset, within) = (entry & OFFSET, at % self.cluster());
+        let offset = entry & OFFSET;
+        let within = at % self.cluster();
         let rest = self.cluster() - within;
         let run = if entry & PACKED != 0 {
             self.packed(entry, rest.min(self.size - at))

@@ -30,7 +30,8 @@ impl Vdi {
         if head[0x1a8..0x1c8] != [0; 32] {
             return Err(Refusal::BackingFile.into());
         }
-        let (map, blocks) = (u64::from(number(0x154)), u64::from(number(0x158)));
+        let map = u64::from(number(0x154));
+        let blocks = u64::from(number(0x158));
         if [map % 512, blocks % 512] != [0; 2] || number(0x168) != 512 || u64::from(number(0x178)) != BLOCK {
             return Err(Refusal::Malformed("the sizes of sectors and blocks").into());
         }
@@ -50,7 +51,8 @@ impl Layout for Vdi {
     }
 
     fn run(&self, at: u64, file: &mut Pieces) -> Result<Run, Stop> {
-        let (block, within) = (at / BLOCK, at % BLOCK);
+        let block = at / BLOCK;
+        let within = at % BLOCK;
         Ok(match u32::from_le_bytes(file.field(self.map + block * 4)?) {
             ABSENT.. => Run::zeroes(BLOCK - within),
             number => Run::file(self.blocks + u64::from(number) * BLOCK + within, BLOCK - within),

@@ -73,8 +73,10 @@ impl Dynamic {
             _ => return Err(Refusal::Malformed("the type of the VHD").into()),
         };
         let head: [u8; 64] = file.field(u64::from_be_bytes(field(first, 16)))?;
-        let (count, block) = (u32::from_be_bytes(field(&head, 28)), u32::from_be_bytes(field(&head, 32)));
-        let (count, block) = (u64::from(count), u64::from(block));
+        let count = u32::from_be_bytes(field(&head, 28));
+        let block = u32::from_be_bytes(field(&head, 32));
+        let count = u64::from(count);
+        let block = u64::from(block);
         if !head.starts_with(b"cxsparse") || !block.is_power_of_two() || block < 512 || count * block < size {
             return Err(Refusal::Malformed("the table of the VHD").into());
         }

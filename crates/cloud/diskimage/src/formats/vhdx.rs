@@ -26,7 +26,10 @@ const PARENT: [u8; 16] = id(0xa8d3_5f2d, 0xb30b, 0x454d, 0xabf7_d3d8_4834_ab0c);
 
 /// A GUID as it is stored: the first three numbers little-endian, the rest as it is.
 const fn id(a: u32, b: u16, c: u16, rest: u64) -> [u8; 16] {
-    let (a, b, c, r) = (a.to_le_bytes(), b.to_le_bytes(), c.to_le_bytes(), rest.to_be_bytes());
+    let a = a.to_le_bytes();
+    let b = b.to_le_bytes();
+    let c = c.to_le_bytes();
+    let r = rest.to_be_bytes();
     [a[0], a[1], a[2], a[3], b[0], b[1], c[0], c[1], r[0], r[1], r[2], r[3], r[4], r[5], r[6], r[7]]
 }
 
@@ -107,7 +110,8 @@ fn values(region: u64, file: &mut Pieces) -> Result<[u64; 3], Stop> {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     };
     // They lie side by side. To read them at once is what makes an upload checkable as it passes by.
-    let (first, last) = (a.min(b).min(c), a.max(b).max(c) + 8);
+    let first = a.min(b).min(c);
+    let last = a.max(b).max(c) + 8;
     if last - first > HEADER as u64 {
         return Err(Refusal::Malformed("the description of the VHDX").into());
     }
@@ -130,7 +134,8 @@ impl Vhdx {
         let [(table, table_length), (disk, _)] = regions(file)?;
         file.reaches(disk, 0)?;
         let [block, size, sector] = values(disk, file)?;
-        let (block, flags) = (block & 0xffff_ffff, block >> 32);
+        let flags = block >> 32;
+        let block = block & 0xffff_ffff;
         if flags & 2 != 0 {
             return Err(Refusal::BackingFile.into());
         }

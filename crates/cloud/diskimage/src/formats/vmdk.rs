@@ -51,12 +51,14 @@ impl Vmdk {
             return Err(Refusal::Version(Format::Vmdk, version.into()).into());
         }
         let long = |head: &[u8], at| u64::from_le_bytes(field(head, at));
-        let (capacity, grain) = (long(&head, 12), long(&head, 20));
+        let capacity = long(&head, 12);
+        let grain = long(&head, 20);
         if capacity == 0 {
             // QEMU opens the files that the descriptor names.
             return Err(Refusal::DataFile.into());
         }
-        let (text, text_length) = (long(&head, 28), sector(long(&head, 36))?);
+        let text = long(&head, 28);
+        let text_length = sector(long(&head, 36))?;
         if text != 1 || text_length > DESCRIPTOR_MAX {
             return Err(Refusal::Malformed("the place of the VMDK descriptor").into());
         }
@@ -122,7 +124,8 @@ impl Layout for Vmdk {
         if table == 0 {
             return Ok(Run::zeroes(span - in_span));
         }
-        let (index, within) = (in_span / self.grain, at % self.grain);
+        let index = in_span / self.grain;
+        let within = at % self.grain;
         let mut entry = |index| {
             let position = u64::from(table) * 512 + index * 4;
             Ok::<u64, Stop>(u32::from_le_bytes(file.field(position)?).into())

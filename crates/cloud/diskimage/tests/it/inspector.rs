@@ -21,7 +21,8 @@ proptest! {
         }
         let whole = upload(Some(format), &file, usize::MAX);
         let mut inspector = Inspector::new(Some(format));
-        let (mut rest, mut early) = (&file[..], Ok(()));
+        let mut rest = &file[..];
+        let mut early = Ok(());
         for size in sizes.iter().cycle() {
             let (piece, next) = rest.split_at(rest.len().min(*size));
             early = early.and(inspector.feed(piece));

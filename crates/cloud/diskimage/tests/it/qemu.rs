@@ -58,7 +58,8 @@ pub fn convert(path: &Path, format: Format) -> Vec<u8> {
 /// Our disk must be QEMU's.
 #[track_caller]
 fn compare(path: &Path, format: Format, what: &str) {
-    let (file, theirs) = (std::fs::read(path).unwrap(), convert(path, format));
+    let file = std::fs::read(path).unwrap();
+    let theirs = convert(path, format);
     assert!(theirs.iter().any(|b| *b != 0), "{what}: the disk is empty");
     let ours = disk(format, &file).unwrap_or_else(|e| panic!("{what}: {e}"));
     let differ = ours.iter().zip(&theirs).position(|(a, b)| a != b);
@@ -104,7 +105,8 @@ fn random_writes_give_the_disk_that_qemu_sees() {
         create(&path, *format, &format!("{options} {size}k"));
         let mut commands: Vec<String> = Vec::new();
         for _ in 0..40 {
-            let (at, length) = (rng.below(size * 2 - 300) * 512, (1 + rng.below(299)) * 512);
+            let at = rng.below(size * 2 - 300) * 512;
+            let length = (1 + rng.below(299)) * 512;
             let pattern = 1 + rng.below(255);
             commands.push(match rng.below(10) {
                 0 => format!("write -z {at} {length}"),
@@ -145,7 +147,8 @@ fn converted_disks_come_back_whole() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let (raw, path) = (dir.path().join("raw"), dir.path().join("image"));
+    let raw = dir.path().join("raw");
+    let path = dir.path().join("image");
     let disk = contents(&mut Rng::new(5));
     std::fs::write(&raw, &disk).unwrap();
     for (format, options) in [

@@ -139,7 +139,8 @@ impl World {
     }
 
     fn judge(&mut self, r: &Request, sum: u64) {
-        let (name, j) = (r.counter, &mut self.judge);
+        let name = r.counter;
+        let j = &mut self.judge;
         j.answers += 1;
         let reported = j.reported.entry(name).or_default();
         *reported = (*reported).max(sum);

@@ -240,7 +240,9 @@ impl World {
         if self.is_up(slot) {
             return;
         }
-        let (nonce, t, ppm) = (self.rng.next_u64(), self.t, self.rng.below(20_000));
+        let nonce = self.rng.next_u64();
+        let t = self.t;
+        let ppm = self.rng.below(20_000);
         let forgets = self.forgets_answers;
         let names: BTreeSet<String> = (0..self.nodes.len()).map(name_of).collect();
         let n = &mut self.nodes[slot];
@@ -303,7 +305,8 @@ impl World {
     /// Both ends notice within `latest`, each by itself.
     pub fn break_link(&mut self, id: u64, latest: u64) {
         let Some(l) = self.links.remove(&id) else { return };
-        let (one, other) = (self.rng.range(1, latest), self.rng.range(1, latest));
+        let one = self.rng.range(1, latest);
+        let other = self.rng.range(1, latest);
         self.push(one, Ev::Input(l.from, l.incarnations.0, Input::Lost(name_of(l.to))));
         self.push(one + 200 * MS, Ev::Dial(l.from, l.incarnations.0, l.to));
         self.push(other, Ev::Input(l.to, l.incarnations.1, Input::Left(id)));
@@ -389,7 +392,8 @@ impl World {
         if n.syncing > 0 || n.writes.is_empty() {
             return;
         }
-        let (incarnation, count) = (n.incarnation, n.writes.len());
+        let incarnation = n.incarnation;
+        let count = n.writes.len();
         let took = if n.slow_disk { self.rng.range(100 * MS, SEC) } else { self.rng.range(200, 8 * MS) };
         self.nodes[slot].syncing = count;
         self.push(took, Ev::Synced(slot, incarnation));

@@ -307,8 +307,10 @@ impl World {
         if self.nodes[slot].q.is_some() {
             return;
         }
-        let (nonce, seed) = (self.rng.next_u64(), self.rng.next_u64());
-        let (origin, ppm) = (self.rng.below(1000 * SEC), self.rng.below(20_000));
+        let nonce = self.rng.next_u64();
+        let seed = self.rng.next_u64();
+        let origin = self.rng.below(1000 * SEC);
+        let ppm = self.rng.below(20_000);
         let t = self.t;
         let n = &mut self.nodes[slot];
         n.incarnation += 1;
@@ -382,7 +384,9 @@ impl World {
 
     fn synced(&mut self, slot: usize) {
         let n = &mut self.nodes[slot];
-        let (mut token, mut applied, mut fetched) = (None, None, None);
+        let mut token = None;
+        let mut applied = None;
+        let mut fetched = None;
         for w in n.queue.drain(..n.syncing).collect::<Vec<_>>() {
             n.disk.write(&w);
             match w {
@@ -410,7 +414,8 @@ impl World {
         if n.syncing > 0 || n.queue.is_empty() {
             return;
         }
-        let (incarnation, count) = (n.incarnation, n.queue.len());
+        let incarnation = n.incarnation;
+        let count = n.queue.len();
         let took = match n.slow_disk {
             true => self.rng.range(100 * MS, 2 * SEC),
             false => self.rng.range(200, 8 * MS),
@@ -423,7 +428,8 @@ impl World {
         let now = self.nodes[slot].local(self.t);
         let n = &mut self.nodes[slot];
         let Some(q) = &mut n.q else { return };
-        let (id, incarnation) = (n.id, n.incarnation);
+        let id = n.id;
+        let incarnation = n.incarnation;
         for e in q.handle(now, event) {
             self.effect(slot, id, incarnation, e);
         }
@@ -541,7 +547,8 @@ impl World {
         if !outside || !self.rng.percent(10) {
             return;
         }
-        let (id, name) = (n.id, n.name.clone());
+        let id = n.id;
+        let name = n.name.clone();
         // Whoever is asked names the leader, if it knows one.
         let leader = self.nodes.iter().position(|n| n.leads).filter(|_| self.rng.percent(50));
         let other = leader.unwrap_or(self.rng.below(self.nodes.len() as u64) as usize);

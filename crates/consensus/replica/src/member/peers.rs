@@ -74,7 +74,8 @@ impl<M: Machine> Member<M> {
         let Some(hello) = self.heard.get(session) else {
             return Err(DencError::Invalid { what: "first message of a member", value: kind.into() });
         };
-        let (name, from) = (hello.name.clone(), NodeId(hello.node));
+        let name = hello.name.clone();
+        let from = NodeId(hello.node);
         match kind {
             QuorumBytes::KIND => {
                 self.quorum_event(quorum::Event::Message { from, data: msg.data.clone() });
@@ -120,7 +121,8 @@ impl<M: Machine> Member<M> {
     }
 
     fn on_hello(&mut self, session: u64, hello: Hello) -> Result<(), DencError> {
-        let (name, node) = (hello.name.clone(), NodeId(hello.node));
+        let name = hello.name.clone();
+        let node = NodeId(hello.node);
         if hello.fsid != self.cfg.cluster || node == self.quorum.id() {
             return Err(DencError::Invalid {
                 what: "member of another ensemble, or with our identity",
@@ -177,7 +179,8 @@ impl<M: Machine> Member<M> {
 
     /// Ends the session of a member that does not read the format level in use.
     pub(super) fn refuse_outdated(&mut self, session: u64, hello: &Hello) {
-        let (Hello { name, reads, .. }, level) = (hello, self.level());
+        let Hello { name, reads, .. } = hello;
+        let level = self.level();
         if self.outdated.insert(name.clone()) {
             let line = format!(
                 "member {name} is refused: format level {level} is in use, and it reads up to level {reads}. \

@@ -169,7 +169,8 @@ impl<M: Machine> Member<M> {
     }
 
     fn view(&self) -> QuorumInfo {
-        let (v, now) = (self.quorum.view(), self.now.wall);
+        let v = self.quorum.view();
+        let now = self.now.wall;
         if self.out.is_some() {
             let since = if self.info.leader.is_none() { self.info.since } else { now };
             let election_epoch = self.info.election_epoch | 1;

@@ -78,7 +78,8 @@ impl<M: Machine> Alone<M> {
     fn give(&mut self, input: Input<M::Client, M::Event>) -> Vec<Output<M::Effect>> {
         self.ms += 100;
         let now = Now { wall: Utime::from_secs(1000), steady: Moment(self.ms * 1000) };
-        let (mut inputs, mut all) = (VecDeque::from([input]), Vec::new());
+        let mut inputs = VecDeque::from([input]);
+        let mut all = Vec::new();
         while let Some(input) = inputs.pop_front() {
             for o in self.member.handle(now, input) {
                 match &o {

@@ -95,7 +95,9 @@ impl<M: Machine> Member<M> {
         let Some(i) = self.incoming.as_mut().filter(|i| i.offer.transfer == transfer) else { return };
         i.written();
         let Some(all) = all else { return self.request_part() };
-        let (from, offer, index) = (i.from, i.offer, i.index);
+        let from = i.from;
+        let offer = i.offer;
+        let index = i.index;
         self.incoming = None;
         if all == offer.sum {
             return self.quorum_event(quorum::Event::Fetched(index));

@@ -328,7 +328,8 @@ impl Payload for MClientCaps {
     }
 
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
-        let (mut d, version) = (Decoder::new(&msg.front), msg.header.version);
+        let mut d = Decoder::new(&msg.front);
+        let version = msg.header.version;
         let mut m =
             MClientCaps { op: d.get()?, ino: d.get()?, inline_version: INLINE_NONE, ..Self::default() };
         (m.realm, m.cap_id, m.seq, m.issue_seq) = (d.get()?, d.u64()?, d.u32()?, d.u32()?);

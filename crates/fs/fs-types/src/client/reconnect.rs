@@ -69,7 +69,8 @@ impl Encode for CapReconnect {
 impl Decode for CapReconnect {
     const MIN_SIZE: usize = 54;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (ino, (version, mut d)) = (d.get()?, d.open("cap_reconnect_t", 2)?);
+        let ino = d.get()?;
+        let (version, mut d) = d.open("cap_reconnect_t", 2)?;
         let cap = CapReconnect::decode_fields(ino, &mut d)?;
         Ok(CapReconnect { snap_follows: if version >= 2 { d.get()? } else { SnapId(0) }, ..cap })
     }
@@ -110,7 +111,8 @@ impl Payload for MClientReconnect {
     }
 
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
-        let (mut d, version) = (Decoder::new(&msg.data), msg.header.version);
+        let mut d = Decoder::new(&msg.data);
+        let version = msg.header.version;
         let caps = match version {
             0 | 1 => return Err(DencError::TooOld { what: Self::NAME, version: version as u8, oldest: 2 }),
             2 => (0..d.u32()?)

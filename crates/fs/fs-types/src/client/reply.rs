@@ -153,7 +153,8 @@ impl MClientReply {
 
     /// Reads the trace.
     pub fn decode_trace(&self) -> Result<Trace, DencError> {
-        let (mut d, mut trace) = (Decoder::new(&self.trace), Trace::default());
+        let mut d = Decoder::new(&self.trace);
+        let mut trace = Trace::default();
         if self.is_dentry && !d.is_empty() {
             trace.dentry =
                 Some(DentryTrace { dir: d.get()?, dir_stat: d.get()?, name: d.get()?, lease: d.get()? });
@@ -471,7 +472,9 @@ pub struct Listing {
 
 impl Decode for Listing {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (dir_stat, count, flags) = (d.get()?, d.u32()?, d.get()?);
+        let dir_stat = d.get()?;
+        let count = d.u32()?;
+        let flags = d.get()?;
         Ok(Listing { dir_stat, flags, entries: repeat(d, count)? })
     }
 }

@@ -177,7 +177,8 @@ impl Payload for MClientRequest {
     }
 
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
-        let (mut d, version) = (Decoder::new(&msg.front), msg.header.version);
+        let mut d = Decoder::new(&msg.front);
+        let version = msg.header.version;
         let head_version = if version >= 4 { d.u16()? } else { 0 };
         let mut m = MClientRequest {
             oldest_client_tid: d.u64()?,
@@ -187,7 +188,9 @@ impl Payload for MClientRequest {
             data: msg.data.clone(),
             ..Self::default()
         };
-        let (_forwards, releases, code) = (d.u8()?, d.u16()?, d.u32()?);
+        let _forwards = d.u8()?;
+        let releases = d.u16()?;
+        let code = d.u32()?;
         (m.caller_uid, m.caller_gid, m.ino) = (d.u32()?, d.u32()?, d.get()?);
         // A legacy setattr reads its birth time from the path behind it, and its mask then drops that.
         m.op = Op::decode_args(code, &mut d.clone())?;

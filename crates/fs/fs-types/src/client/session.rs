@@ -214,7 +214,8 @@ impl Payload for MClientSession {
     }
 
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
-        let (mut d, version) = (Decoder::new(&msg.front), msg.header.version);
+        let mut d = Decoder::new(&msg.front);
+        let version = msg.header.version;
         let mut m = MClientSession::new(d.get()?, d.u64()?);
         (m.stamp, m.max_caps, m.max_leases) = (d.get()?, d.u32()?, d.u32()?);
         if version >= 2 {

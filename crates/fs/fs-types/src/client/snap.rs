@@ -41,9 +41,14 @@ impl Encode for RealmInfo {
 impl Decode for RealmInfo {
     const MIN_SIZE: usize = 48;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (ino, created, parent, parent_since, seq) = (d.get()?, d.get()?, d.get()?, d.get()?, d.get()?);
+        let ino = d.get()?;
+        let created = d.get()?;
+        let parent = d.get()?;
+        let parent_since = d.get()?;
+        let seq = d.get()?;
         let (own, prior) = d.get()?;
-        let (snaps, prior_parent_snaps) = (repeat(d, own)?, repeat(d, prior)?);
+        let snaps = repeat(d, own)?;
+        let prior_parent_snaps = repeat(d, prior)?;
         Ok(RealmInfo { ino, created, parent, parent_since, seq, snaps, prior_parent_snaps })
     }
 }
@@ -104,8 +109,13 @@ impl Encode for MClientSnap {
 
 impl Decode for MClientSnap {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (op, split, inos, realms, trace) = (d.get()?, d.get()?, d.u32()?, d.u32()?, d.u32()?);
-        let (split_inos, split_realms) = (repeat(d, inos)?, repeat(d, realms)?);
+        let op = d.get()?;
+        let split = d.get()?;
+        let inos = d.u32()?;
+        let realms = d.u32()?;
+        let trace = d.u32()?;
+        let split_inos = repeat(d, inos)?;
+        let split_realms = repeat(d, realms)?;
         Ok(MClientSnap { op, split, split_inos, split_realms, trace: d.take(trace as usize)? })
     }
 }

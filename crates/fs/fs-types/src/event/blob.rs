@@ -103,7 +103,8 @@ pub struct FullBit {
 
 impl Encode for FullBit {
     fn encode(&self, e: &mut Encoder) {
-        let (InodeRecord { inode, xattrs, .. }, rare) = (&self.record, &*self.record.rare);
+        let InodeRecord { inode, xattrs, .. } = &self.record;
+        let rare = &*self.record.rare;
         e.versioned(9, 5, |e| {
             e.put(&self.name);
             e.put(&self.first);
@@ -133,7 +134,10 @@ impl Decode for FullBit {
     const MIN_SIZE: usize = Inode::MIN_SIZE;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
         let (struct_version, mut d) = open(d, "EMetaBlob::fullbit", 8, 9)?;
-        let (name, first, last, version) = (d.get()?, d.get()?, d.get()?, d.u64()?);
+        let name = d.get()?;
+        let first = d.get()?;
+        let last = d.get()?;
+        let version = d.u64()?;
         let (inode, xattrs): (Inode, _) = d.get()?;
         let mut rare = RecordRare::usual().clone();
         if inode.mode.is_symlink() {

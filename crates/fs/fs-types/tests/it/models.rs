@@ -20,7 +20,8 @@ fn a_layout_deals_bytes_out_unit_by_unit() {
             for object in 0..20 {
                 assert_eq!(layout.object_len(object, offset), lengths.get(&object).copied().unwrap_or(0));
             }
-            let (unit, count) = (u64::from(unit), u64::from(count));
+            let unit = u64::from(unit);
+            let count = u64::from(count);
             let object = offset / layout.period() * count + offset / unit % count;
             let length = lengths.entry(object).or_default();
             let extent = layout.locate(offset);
@@ -68,7 +69,8 @@ fn leaves_tile_the_hashes_after_any_splits_and_merges() {
 #[test]
 fn xattrs_behave_as_a_map() {
     let mut rng = Rng::new(2);
-    let (mut xattrs, mut model) = (Xattrs::default(), BTreeMap::<Bytes, Bytes>::new());
+    let mut xattrs = Xattrs::default();
+    let mut model = BTreeMap::<Bytes, Bytes>::new();
     for _ in 0..300 {
         let name = Bytes::from(vec![0xfe + rng.below(2) as u8; rng.below(3) as usize]);
         if rng.one_in(2) {

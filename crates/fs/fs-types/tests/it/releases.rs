@@ -17,7 +17,9 @@ fn with(msg: &Message, version: u16, front: &[&[u8]]) -> Message {
 fn every_head_of_a_request_gives_the_same_request() {
     for (msg, request) in messages::<MClientRequest>() {
         // After the head's version: 40 bytes of fields, 48 of arguments, 8 more of those, and 8 of counters.
-        let (head, counters, rest) = (&msg.front[2..98], &msg.front[98..106], &msg.front[106..]);
+        let head = &msg.front[2..98];
+        let counters = &msg.front[98..106];
+        let rest = &msg.front[106..];
         let of_14_2 = with(&msg, 4, &[&[1, 0], head, rest]);
         assert_eq!(of_14_2.decode(), Ok(request.clone()));
         // From 18.2 on: the head's length, the owner, and whatever a later release adds.
@@ -63,7 +65,8 @@ fn a_reconnect_without_a_count_of_realms_is_read() {
 
 #[test]
 fn a_session_without_versioned_replies_gets_the_bare_fields() {
-    let (old, record) = (FeatureBits::default(), InodeRecord::default());
+    let old = FeatureBits::default();
+    let record = InodeRecord::default();
     let stat = InodeStat::new(&record, &record.inode, SnapId::HEAD);
     let versioned = denc::to_bytes(&stat, reply_features(&feature::offered(), Features(0)));
     // It lacks the version, and the 25 bytes from the pin on.

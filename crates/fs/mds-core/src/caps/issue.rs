@@ -43,7 +43,8 @@ struct Standing {
 impl State {
     fn standing(&self, ino: Ino) -> Option<Standing> {
         let node = self.store.node(ino)?;
-        let (mut wanted, mut held) = (CapCounts::default(), CapCounts::default());
+        let mut wanted = CapCounts::default();
+        let mut held = CapCounts::default();
         for (_, cap) in self.caps.on(ino) {
             wanted.add(cap.wanted);
             held.add(cap.held);
@@ -185,7 +186,8 @@ impl State {
         // First, since an old range of this client counts as alive once it has a cap.
         self.recover_size(ino);
         self.add_cap(ino, client);
-        let (standing, cap) = (self.standing(ino)?, *self.caps.get(ino, client)?);
+        let standing = self.standing(ino)?;
+        let cap = *self.caps.get(ino, client)?;
         let caps = cap.granted | self.available(&standing, client, &cap);
         if standing.mode.is_file() {
             self.announce_barrier(client);
@@ -235,8 +237,11 @@ impl State {
         let mut holders = Vec::new();
         let any = self.leases.revoke(dir, name, author, &mut holders);
         for (client, seq) in holders {
-            let (action, mask, name) = (LeaseAction::Revoke, LeaseMask::VALID, name.to_vec().into());
-            let (first, last) = (SnapId(0), SnapId::HEAD);
+            let action = LeaseAction::Revoke;
+            let mask = LeaseMask::VALID;
+            let name = name.to_vec().into();
+            let first = SnapId(0);
+            let last = SnapId::HEAD;
             self.counters.revocations += 1;
             self.send_now(
                 client,

@@ -45,7 +45,8 @@ impl Leases {
             return None;
         }
         self.last_seq = self.last_seq.wrapping_add(1);
-        let (name, seq): (Arc<[u8]>, _) = (name.into(), self.last_seq);
+        let name: Arc<[u8]> = name.into();
+        let seq = self.last_seq;
         let holders = self.by_dir.entry(dir).or_default().entry(name.clone()).or_default();
         holders.retain(|lease| lease.client != client);
         holders.reserve_exact(1);

@@ -109,7 +109,8 @@ mod tests {
         for a in modes() {
             for b in modes() {
                 for c in modes() {
-                    let (of_a, of_b) = (entitlement(a, b | c), entitlement(b, a | c));
+                    let of_a = entitlement(a, b | c);
+                    let of_b = entitlement(b, a | c);
                     assert_eq!(conflicts(of_a) & of_b, Caps::NONE, "{a} and {b} beside {c}");
                     assert!(of_a.contains(a & (Caps::FILE_RD | Caps::FILE_WR)), "{a} beside {b} and {c}");
                     // A client that writes past its cache would read stale data from it.

@@ -16,7 +16,8 @@ impl State {
 
     /// How many more caps the client may get without asking for them.
     pub(crate) fn caps_allowance(&self, client: ClientId) -> usize {
-        let (most, least) = (self.settings.max_caps_per_client, self.settings.min_caps_per_client);
+        let most = self.settings.max_caps_per_client;
+        let least = self.settings.min_caps_per_client;
         let limit = if self.is_under_pressure() { most.min(least) } else { most };
         limit.saturating_sub(self.caps.count_of(client))
     }

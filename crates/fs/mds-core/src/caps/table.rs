@@ -315,10 +315,12 @@ mod tests {
 
     #[test]
     fn a_clients_list_follows_its_caps_in_any_order_of_removal() {
-        let (mut table, mut model) = (CapTable::default(), std::collections::BTreeSet::new());
+        let mut table = CapTable::default();
+        let mut model = std::collections::BTreeSet::new();
         let mut rng = rng::Rng::new(1);
         for _ in 0..5000 {
-            let (ino, client) = (Ino(rng.below(40)), ClientId(rng.below(3)));
+            let ino = Ino(rng.below(40));
+            let client = ClientId(rng.below(3));
             match rng.below(4) {
                 0 => _ = (table.add(ino, Slot::default(), client), model.insert((client, ino))),
                 1 => _ = (table.restore(ino, client, Cap::default()), model.insert((client, ino))),

@@ -166,7 +166,8 @@ impl Daemon {
             }
             return;
         };
-        let (rank, state) = (info.rank, info.state);
+        let rank = info.rank;
+        let state = info.state;
         if state != before && self.ending.is_none() {
             self.want_state = state;
             let text = format!("{} in epoch {} of the MDS map", state::name(state), self.map.epoch);
@@ -223,7 +224,8 @@ impl Daemon {
             return self.tell_rank(RankEvent::MdsMap(self.map.clone()));
         }
         out.push(Effect::Named(rank));
-        let (map, settings) = (self.map.clone(), self.options.rank.clone());
+        let map = self.map.clone();
+        let settings = self.options.rank.clone();
         self.rank = Some(Rank::new(self.global_id, map, osdmap, settings, self.now, &mut self.rank_effects));
         for (connection, peer) in std::mem::take(&mut self.early_clients) {
             self.tell_rank(RankEvent::Connected(connection, peer));

@@ -44,7 +44,8 @@ pub(super) fn open_existing(
     args: &OpenArgs,
     found: Resolved,
 ) -> Result<Reply, Stop> {
-    let (flags, snap) = (args.flags, found.snap);
+    let flags = args.flags;
+    let snap = found.snap;
     let mode = cx.inode_at(found.target.ok_or(Errno::ENOENT)?, snap)?.mode;
     // The client follows a symbolic link itself, and opens again.
     let follows = mode.is_symlink() && !flags.contains(OpenFlags::NOFOLLOW);
@@ -61,7 +62,8 @@ pub(super) fn open_existing(
     refresh(cx, ino, snap, args.mask & (Caps::AUTH_SHARED | Caps::XATTR_SHARED))?;
 
     if truncates {
-        let (stamp, client_size) = (cx.stamp(request), plausible_size(cx, args.old_size));
+        let stamp = cx.stamp(request);
+        let client_size = plausible_size(cx, args.old_size);
         cx.commit(request, |txn| {
             resize(txn, ino, 0, client_size);
             touch(txn.inode_mut(ino), stamp).mtime = stamp;
@@ -114,7 +116,8 @@ fn apply(inode: &mut Inode, args: &SetattrArgs, stamp: Utime) {
 }
 
 fn check_setattr(cx: &Context, request: &MClientRequest, ino: Ino, args: &SetattrArgs) -> Result<(), Stop> {
-    let (inode, mask) = (cx.node(ino)?.inode(), args.mask);
+    let inode = cx.node(ino)?.inode();
+    let mask = args.mask;
     let new_uid = (mask.contains(Mask::UID) && args.uid != inode.uid).then_some(args.uid);
     let new_gid = (mask.contains(Mask::GID) && args.gid != inode.gid).then_some(args.gid);
     let as_owner = request.caller_uid == inode.uid || is_chmod(inode.mode, new_mode(inode.mode, args));
@@ -138,7 +141,8 @@ pub(super) fn setattr(cx: &mut Context, request: &MClientRequest, args: &Setattr
     // Only now are owner and size those of the last flush.
     check_setattr(cx, request, ino, args)?;
     let inode = cx.node(ino)?.inode();
-    let (stamp, client_size) = (cx.stamp(request), plausible_size(cx, args.old_size));
+    let stamp = cx.stamp(request);
+    let client_size = plausible_size(cx, args.old_size);
     if mask.contains(Mask::SIZE) && args.size > inode.size.max(client_size) {
         refuse_if(args.size > cx.state.mdsmap.max_file_size, Errno::EFBIG)?;
         cx.check_pool_space(request, ino)?;

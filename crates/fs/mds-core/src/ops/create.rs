@@ -51,9 +51,10 @@ fn add(cx: &mut Context, request: &MClientRequest, at: &Name, mut inode: Inode) 
     (inode.truncate_seq, inode.truncate_size) = (1, u64::MAX);
     // Copies, so that the cache does not keep the whole message.
     let target = if inode.mode.is_symlink() { &request.path2.path[..] } else { &[] };
-    let (symlink, alternate_name) =
-        (Bytes::copy_from_slice(target), Bytes::copy_from_slice(&request.alternate_name));
-    let (client, replayed) = (cx.client, Some(request.ino).filter(|ino| cx.replay && *ino != Ino::NONE));
+    let symlink = Bytes::copy_from_slice(target);
+    let alternate_name = Bytes::copy_from_slice(&request.alternate_name);
+    let client = cx.client;
+    let replayed = Some(request.ino).filter(|ino| cx.replay && *ino != Ino::NONE);
     let allocation = cx.commit(request, |txn| {
         let allocation = txn.allocate(client, replayed);
         inode.ino = allocation.ino;
@@ -117,7 +118,8 @@ pub(super) fn symlink(cx: &mut Context, request: &MClientRequest) -> Result<Repl
     refuse_if(target.len() > PATH_MAX, Errno::ENAMETOOLONG)?;
     refuse_if(target.contains(&0), Errno::EINVAL)?;
     let at = cx.resolve_name(request, &request.path)?;
-    let (mode, layout) = (Mode::new(FileType::Symlink, 0o777), layout::for_new_file(cx, at.dir));
+    let mode = Mode::new(FileType::Symlink, 0o777);
+    let layout = layout::for_new_file(cx, at.dir);
     let ino = add(cx, request, &at, Inode { mode, size: target.len() as u64, layout, ..Inode::default() })?;
     Ok(at.reply(Some(ino)))
 }

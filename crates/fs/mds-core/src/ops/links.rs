@@ -37,7 +37,8 @@ pub(super) fn link(cx: &mut Context, request: &MClientRequest) -> Result<Reply, 
     cx.write_name(at.dir, &at.name);
     cx.acquire()?;
 
-    let (stamp, change) = (cx.stamp(request), RealmChange::for_link(&cx.state.store, ino));
+    let stamp = cx.stamp(request);
+    let change = RealmChange::for_link(&cx.state.store, ino);
     cx.commit(request, |txn| {
         touch(txn.inode_mut(ino), stamp).nlink += 1;
         txn.link(at.dir, &at.name, ino, Bytes::copy_from_slice(&request.alternate_name));
@@ -147,8 +148,8 @@ pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         cx.all_caps_loaded()?;
     }
 
-    let (stamp, change) =
-        (cx.stamp(request), RealmChange::for_rename(&cx.state.store, from.dir, entry, to.dir));
+    let stamp = cx.stamp(request);
+    let change = RealmChange::for_rename(&cx.state.store, from.dir, entry, to.dir);
     cx.commit(request, |txn| {
         removal.iter().for_each(|removal| removal.apply(txn, stamp));
         txn.rename(

@@ -76,7 +76,8 @@ fn end_flags(from_start: bool, to_end: bool) -> ListingFlags {
 
 pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &ReaddirArgs) -> Result<Reply, Stop> {
     let found = cx.resolve(&request.path)?;
-    let (dir, snap) = (cx.checked(request, &found, Access::READ)?, found.snap);
+    let dir = cx.checked(request, &found, Access::READ)?;
+    let snap = found.snap;
     refuse_if(!cx.inode_at(dir, snap)?.mode.is_dir(), Errno::ENOTDIR)?;
     if snap == SnapId::HEAD {
         cx.read(dir, Caps::FILE_SHARED);
@@ -125,7 +126,8 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
         cx.grant_listing(dir)?;
     }
     let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT }, names.len());
-    let (mut budget, mut listed) = (ReplyBudget::new(args), cx.begin_listing(dir, snap));
+    let mut budget = ReplyBudget::new(args);
+    let mut listed = cx.begin_listing(dir, snap);
     for (index, (name, entry)) in names.iter().enumerate() {
         if index % PREFETCH_BATCH == 0 {
             let batch = names[index..].iter().take(PREFETCH_BATCH).map(|(_, entry)| entry);

@@ -61,7 +61,8 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         return Err(Blocked::MdsMap(request.mdsmap_epoch).into());
     }
     let (dir, mut realm) = directory(cx, request)?;
-    let (store, limits) = (&cx.state.store, &cx.state.settings);
+    let store = &cx.state.store;
+    let limits = &cx.state.settings;
     let node = cx.node(dir)?;
     refuse_if(node.is_stray(), Errno::ENOENT)?;
     refuse_if(realms::subvolume_of(store, dir).is_some_and(|subvolume| subvolume != dir), Errno::EPERM)?;

@@ -53,7 +53,8 @@ impl State {
 
     /// One entry of `session ls`.
     pub(crate) fn session_json(&self, client: ClientId) -> Option<Value> {
-        let (session, record) = (self.sessions.get(client)?, self.store.session(client)?);
+        let session = self.sessions.get(client)?;
+        let record = self.store.session(client)?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let mut metadata: Map<String, Value> =
             record.metadata.entries.iter().map(|(key, value)| (text(key), text(value).into())).collect();

@@ -26,7 +26,8 @@ impl State {
             return;
         };
         session.status = Status::Evicting;
-        let (addr, connection) = (session.addr, session.connection.take());
+        let addr = session.addr;
+        let connection = session.connection.take();
         self.counters.evictions += 1;
         self.log(Level::WARN, format!("evicting {name}: {reason}"));
         if let Some(id) = connection {
@@ -88,7 +89,8 @@ impl State {
         }
         let limit = if self.is_under_pressure() { autoclose } else { autoclose.max(SILENCE_MAX) };
         for client in self.sessions.clients().collect::<Vec<_>>() {
-            let (silence, remembered) = (self.silence(client), self.remembered(client));
+            let silence = self.silence(client);
+            let remembered = self.remembered(client);
             if silence > limit && self.is_silent(client) {
                 offenders.insert(client, format!("it has been silent for {} seconds", silence.as_secs()));
             } else if remembered / 4 > self.settings.max_completed_requests {

@@ -171,8 +171,8 @@ impl State {
             }
             return self.send_last(id, Seq(0), &reject);
         }
-        let (inst, auth_name) =
-            (ClientInst { name: client.name(), addr: peer.addr }, AuthName::parse(&peer.entity));
+        let inst = ClientInst { name: client.name(), addr: peer.addr };
+        let auth_name = AuthName::parse(&peer.entity);
         let record = SessionRecord {
             inst,
             metadata,
@@ -224,8 +224,9 @@ impl State {
         let Some(record) = self.store.session(client).filter(|_| self.is_absent(client) != is_absent) else {
             return Seq::NONE;
         };
-        let (inst, auth_name, mut metadata) =
-            (record.inst.clone(), record.auth_name.clone(), record.metadata.clone());
+        let inst = record.inst.clone();
+        let auth_name = record.auth_name.clone();
+        let mut metadata = record.metadata.clone();
         if is_absent {
             metadata.set(ABSENT, "true");
         } else {

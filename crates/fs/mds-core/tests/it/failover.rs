@@ -30,7 +30,8 @@ fn the_rank_is_active_as_soon_as_all_are_back_and_knows_their_caps() {
 fn lost_changes_are_replayed_with_their_numbers_and_done_ones_are_not() {
     let mut lab = Lab::new();
     lab.create(X, "first");
-    let (kept, mkdir) = (create(Ino::ROOT, "kept"), request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d"));
+    let kept = create(Ino::ROOT, "kept");
+    let mkdir = request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d");
     let kept_ino = target(&lab.call(X, &kept)).ino;
     lab.wait(1);
     lab.is_stalled = true;
@@ -118,7 +119,8 @@ fn a_client_that_was_long_silent_is_not_awaited_unless_it_has_spoken_again() {
 #[test]
 fn a_client_that_missed_the_reply_to_its_change_gets_the_new_fields() {
     let mut lab = Lab::new();
-    let (path2, data) = (FilePath::new(Ino::NONE, "user.a"), "new".into());
+    let path2 = FilePath::new(Ino::NONE, "user.a");
+    let data = "new".into();
     let setxattr = MClientRequest { path2, data, ..request(Op::Setxattr(Default::default()), Ino::ROOT, "") };
     lab.call(X, &setxattr);
     lab.wait(1);
@@ -141,7 +143,9 @@ fn a_rank_whose_replays_go_with_their_client_still_asks_to_become_active() {
     lab.send(X, &replay(&mkdir, Ino::FIRST_ALLOCATED), 1);
     lab.reconnect(X);
     // The monitors' maps come late from here on.
-    let (now, mut map, mut effects) = (lab.now, lab.mdsmap.clone(), Vec::new());
+    let now = lab.now;
+    let mut map = lab.mdsmap.clone();
+    let mut effects = Vec::new();
     let mut enter = |lab: &mut Lab, next, effects: &mut Vec<RankEffect>| {
         map.mds_info.get_mut(&1).unwrap().state = next;
         effects.clear();

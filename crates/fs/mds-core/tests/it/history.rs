@@ -161,12 +161,15 @@ fn check_snapshots(lab: &mut Lab, model: &Model) {
 }
 
 fn run(seed: u64) {
-    let (mut lab, mut model, rng) = (Lab::new(), Model::default(), &mut Rng::stream(seed, 0));
+    let mut lab = Lab::new();
+    let mut model = Model::default();
+    let rng = &mut Rng::stream(seed, 0);
     let mut clients = [(X, Realms::default()), (Y, Realms::default())];
     for step in 0..150 {
         change(&mut lab, &mut model, rng, step);
         clients.iter_mut().for_each(|(client, realms)| realms.follow(&mut lab, *client));
-        let (client, names) = (*rng.pick(&[X, Y]), model.names.len());
+        let client = *rng.pick(&[X, Y]);
+        let names = model.names.len();
         match (rng.below(40), model.names.iter().nth(rng.index(names.max(1)))) {
             (0, _) => {
                 lab.restart();

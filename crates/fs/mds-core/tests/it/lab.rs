@@ -70,7 +70,8 @@ pub fn addr(client: u64) -> EntityAddr {
 }
 
 pub fn request(op: Op, dir: Ino, name: &str) -> MClientRequest {
-    let (path, stamp) = (FilePath::new(dir, name.to_owned()), Utime::from_secs(1_700_000_000));
+    let path = FilePath::new(dir, name.to_owned());
+    let stamp = Utime::from_secs(1_700_000_000);
     let flags = RequestFlags::WANT_DENTRY.when(!name.is_empty());
     MClientRequest { op, path, flags, stamp, ..MClientRequest::default() }
 }
@@ -117,7 +118,8 @@ impl Lab {
             pool_names: Arc::new(pools.map(|(id, name)| (id, name.to_owned())).into()),
             ..OsdMap::default()
         };
-        let (now, mut effects) = (Utime::from_secs(1_700_000_000), Vec::new());
+        let now = Utime::from_secs(1_700_000_000);
+        let mut effects = Vec::new();
         let mut lab = Lab {
             rank: Rank::new(
                 1,
@@ -234,9 +236,11 @@ impl Lab {
 
     pub fn connect(&mut self, client: u64, rights: &str) {
         self.last_connection += 1;
-        let (id, rights) = (self.last_connection, MdsCap::parse(rights).unwrap());
+        let id = self.last_connection;
+        let rights = MdsCap::parse(rights).unwrap();
         (self.client(client).connection, self.client(client).is_closed) = (id, false);
-        let (entity, features) = ("client.admin".into(), types::features::SUPPORTED);
+        let entity = "client.admin".into();
+        let features = types::features::SUPPORTED;
         let peer = ClientPeer { global_id: client, entity, addr: addr(client), features, rights };
         self.feed(RankEvent::Connected(id, Box::new(peer)));
     }
@@ -358,8 +362,9 @@ impl Lab {
     pub fn fail_over(&mut self) {
         self.unsent.clear();
         self.mdsmap.mds_info.get_mut(&1).unwrap().state = state::REPLAY;
-        let (mdsmap, osdmap, mut effects) =
-            (self.mdsmap.clone().into(), self.osdmap.clone().into(), Vec::new());
+        let mdsmap = self.mdsmap.clone().into();
+        let osdmap = self.osdmap.clone().into();
+        let mut effects = Vec::new();
         self.rank = Rank::new(1, mdsmap, osdmap, self.settings.clone(), self.now, &mut effects);
         (self.effects, self.is_stalled) = (effects.into(), false);
         self.clients.values_mut().for_each(|client| client.is_closed = true);

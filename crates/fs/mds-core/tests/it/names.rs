@@ -69,7 +69,8 @@ fn a_setgid_directory_passes_on_its_group() {
     lab.setattr("d", SetattrArgs { mask, mode: Mode(0o2775), gid: 50, ..Default::default() }).unwrap();
     lab.mkdirs(&["d/sub"]);
     lab.file("d/f", 0);
-    let (sub, file) = (lab.stat("d/sub").unwrap(), lab.stat("d/f").unwrap());
+    let sub = lab.stat("d/sub").unwrap();
+    let file = lab.stat("d/f").unwrap();
     assert_eq!((sub.gid, sub.mode.permissions(), file.gid, file.mode.permissions()), (50, 0o2755, 50, 0o644));
 }
 
@@ -77,7 +78,8 @@ fn a_setgid_directory_passes_on_its_group() {
 fn a_rename_replaces_its_victim_and_moves_the_statistics() {
     let mut lab = Lab::new();
     lab.mkdirs(&["a", "b"]);
-    let (moved, victim) = (lab.file("a/f", 100), lab.file("b/g", 7));
+    let moved = lab.file("a/f", 100);
+    let victim = lab.file("b/g", 7);
     lab.two(Op::Rename, "a/f", "b/g").unwrap();
     lab.restart();
     assert_eq!((lab.ino("b/g"), lab.ls("a").len()), (moved, 0));
@@ -188,7 +190,8 @@ fn a_listing_has_each_name_once_although_the_directory_splits() {
 fn file_handles_lead_back_to_names() {
     let mut lab = Lab::new();
     lab.mkdirs(&["d"]);
-    let (dir, ino) = (lab.ino("d"), lab.file("d/f", 0));
+    let dir = lab.ino("d");
+    let ino = lab.file("d/f", 0);
     lab.restart();
     let args = LookupInoArgs { mask: Caps::AUTH_SHARED, ..Default::default() };
     assert_eq!(target(&lab.call(X, &request(Op::LookupIno(args), ino, ""))).ino, ino);

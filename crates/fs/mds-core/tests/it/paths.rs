@@ -80,7 +80,8 @@ impl Lab {
         let ino = target(&self.call(X, &request)).ino;
         if size > 0 {
             self.write_data(ino, size);
-            let (flush, tid) = (self.flush(X, ino, size as u64), ino.0);
+            let flush = self.flush(X, ino, size as u64);
+            let tid = ino.0;
             self.send(X, &MClientCaps { truncate_seq: 1, ..flush }, tid);
         }
         self.close(X, ino);

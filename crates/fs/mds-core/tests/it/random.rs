@@ -45,8 +45,10 @@ fn cap_message(rng: &mut Rng, ino: Ino, cap: Held) -> MClientCaps {
 /// The operations with the most arguments, at their extremes.
 fn odd_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
     let [a, b, c] = [(); 3].map(|()| pick(rng, &[0, 1, 65536, 0xffff_0000, 25 << 24, u32::MAX]));
-    let (start, length) = (number(rng), number(rng));
-    let (rule, kind) = (LockRule::from_code(rng.below(6) as u8), LockType::from_code(rng.below(5) as u8));
+    let start = number(rng);
+    let length = number(rng);
+    let rule = LockRule::from_code(rng.below(6) as u8);
+    let kind = LockType::from_code(rng.below(5) as u8);
     let lock = FileLockArgs { rule, kind, start, length, wait: rng.one_in(2), ..FileLockArgs::default() };
     let listing = ReaddirArgs { frag: Frag(a), max_bytes: b, offset_hash: c, ..ReaddirArgs::default() };
     let handle = LookupInoArgs { snap: SnapId(start), parent: pick(rng, inos), hash: a, mask: bits(rng) };
@@ -114,7 +116,8 @@ fn any_request(rng: &mut Rng, inos: &[Ino]) -> MClientRequest {
 }
 
 fn run(seed: u64) {
-    let (mut lab, rng) = (Lab::new(), &mut Rng::stream(seed, 0));
+    let mut lab = Lab::new();
+    let rng = &mut Rng::stream(seed, 0);
     let dir = target(&lab.call(Y, &request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d"))).ino;
     let first = lab.create(X, "f");
     let mut inos = vec![Ino::NONE, Ino::GLOBAL_REALM, Ino::stray_dir(0), Ino(1 << 41), first, first];

@@ -38,8 +38,10 @@ fn a_path_confines_every_way_to_an_inode() {
     let mut lab = lab_with("allow rw path=/home");
     lab.run(Op::Mksnap, ".snap/s").unwrap();
     for (dir, inside) in [("home", true), ("homely", false)] {
-        let (path, by_number) = (format!("{dir}/f"), Op::LookupIno(LookupInoArgs::default()));
-        let (ino, home) = (lab.ino(&path), lab.ino("home"));
+        let path = format!("{dir}/f");
+        let by_number = Op::LookupIno(LookupInoArgs::default());
+        let ino = lab.ino(&path);
+        let home = lab.ino("home");
         assert_eq!(may(&mut lab, Op::Lookup(Caps::NONE), &path), inside);
         assert_eq!(may(&mut lab, Op::Lookup(Caps::NONE), &format!("{dir}/.snap/_s_1/f")), inside);
         assert_eq!(may(&mut lab, Op::Readdir(ReaddirArgs::default()), dir), inside);
@@ -242,7 +244,8 @@ fn a_full_pool_still_lets_users_delete() {
     let pool = Arc::make_mut(&mut lab.osdmap.pools).get_mut(&PoolId(1)).unwrap();
     Arc::make_mut(pool).flags |= types::pool::flag::FULL;
     lab.blocklist(addr(99));
-    let (home, file) = (lab.ino("home"), lab.ino("home/f"));
+    let home = lab.ino("home");
+    let file = lab.ino("home/f");
     for request in [
         create(home, "new"),
         with_path2(request(Op::Symlink, home, "new"), Ino::NONE, "f"),

@@ -95,8 +95,10 @@ fn a_snapshot_keeps_the_notes_of_its_creator() {
 fn the_first_snapshot_moves_the_inodes_below_it_into_a_realm() {
     let mut lab = Lab::new();
     lab.mkdirs(&["d", "d/nested"]);
-    let (inside, outside) = (lab.file("d/f", 0), lab.file("f", 0));
-    let (dir, nested) = (lab.ino("d"), lab.ino("d/nested"));
+    let inside = lab.file("d/f", 0);
+    let outside = lab.file("f", 0);
+    let dir = lab.ino("d");
+    let nested = lab.ino("d/nested");
     mksnap(&mut lab, "d/nested/.snap/s");
     for ino in [inside, outside, nested] {
         lab.call(Y, &getattr(ino));
@@ -113,10 +115,12 @@ fn what_moves_keeps_its_snapshots_and_gets_only_later_ones() {
     lab.mkdirs(&["a", "a/dir", "b"]);
     lab.file("a/f", 0);
     lab.file("a/dir/g", 0);
-    let (of_a, _of_b) = (mksnap(&mut lab, "a/.snap/s"), mksnap(&mut lab, "b/.snap/before"));
+    let of_a = mksnap(&mut lab, "a/.snap/s");
+    let _of_b = mksnap(&mut lab, "b/.snap/before");
     lab.two(Op::Rename, "a/f", "b/f").unwrap();
     lab.two(Op::Rename, "a/dir", "b/dir").unwrap();
-    let (_, after) = (mksnap(&mut lab, "a/.snap/too late"), mksnap(&mut lab, "b/.snap/after"));
+    mksnap(&mut lab, "a/.snap/too late");
+    let after = mksnap(&mut lab, "b/.snap/after");
     lab.chmod("b/dir/g", 0);
     lab.restart();
     assert_eq!([writes_with(&mut lab, "b/f"), writes_with(&mut lab, "b/dir/g")], [[of_a, after]; 2]);

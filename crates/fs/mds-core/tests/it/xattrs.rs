@@ -85,7 +85,8 @@ fn files_inherit_the_nearest_layout_and_keep_it_once_written() {
 fn a_quota_makes_a_realm_and_its_usage_is_pushed() {
     let mut lab = Lab::new();
     lab.mkdirs(&["q", "q/deep"]);
-    let (dir, deep) = (lab.ino("q"), lab.ino("q/deep"));
+    let dir = lab.ino("q");
+    let deep = lab.ino("q/deep");
     lab.call(Y, &getattr(dir));
     assert_eq!(lab.setxattr("q", "ceph.quota.max_files", "-1").err(), Some(Errno::EINVAL));
     lab.setxattr("q", "ceph.quota", "max_bytes=1K max_files=1000").unwrap();

@@ -235,7 +235,8 @@ fn a_file_with_a_writer_outlives_trimming_and_is_probed_within_its_range() {
 #[test]
 fn a_file_in_another_pool_is_found_by_its_number_after_its_directory_moved() {
     let mut lab = lab();
-    let (a, b) = (lab.create(Ino::ROOT, "a", FileType::Dir), lab.create(Ino::ROOT, "b", FileType::Dir));
+    let a = lab.create(Ino::ROOT, "a", FileType::Dir);
+    let b = lab.create(Ino::ROOT, "b", FileType::Dir);
     let file = lab.create(a, "file", FileType::File);
     lab.edit(file, |inode| inode.layout = Arc::new(Layout::in_pool(PoolId(9))));
     lab.trim();
@@ -260,7 +261,8 @@ fn a_number_allows_an_early_reply_once_it_is_durably_the_clients() {
     };
     assert!(!allocate(&mut lab, None).may_reply_early && !allocate(&mut lab, None).may_reply_early);
     lab.sync();
-    let (first, second) = (allocate(&mut lab, None), allocate(&mut lab, None));
+    let first = allocate(&mut lab, None);
+    let second = allocate(&mut lab, None);
     assert!(first.may_reply_early && second.may_reply_early);
     lab.restart();
     assert_eq!(allocate(&mut lab, Some(second.ino)).ino, second.ino);
@@ -335,7 +337,8 @@ fn a_snapshot_whose_events_are_torn_exists_in_both_table_and_realm_or_in_neither
         let end = events(&lab).into_iter().nth_back(lost - 1).unwrap().0;
         journal_bytes(&mut lab).truncate(end);
         lab.restart();
-        let (table, realm) = (lab.store.snap_table(), lab.store.node(Ino::ROOT).unwrap().realm().unwrap());
+        let table = lab.store.snap_table();
+        let realm = lab.store.node(Ino::ROOT).unwrap().realm().unwrap();
         assert_eq!((table.snaps.len(), realm.snaps.len()), if lost <= 2 { (1, 1) } else { (0, 0) });
         assert!(table.pending_update.is_empty());
     }
@@ -344,8 +347,8 @@ fn a_snapshot_whose_events_are_torn_exists_in_both_table_and_realm_or_in_neither
 #[test]
 fn damage_stays_with_its_name_or_fragment() {
     let mut lab = lab();
-    let (dir, lost) =
-        (lab.create(Ino::ROOT, "dir", FileType::Dir), lab.create(Ino::ROOT, "lost", FileType::Dir));
+    let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
+    let lost = lab.create(Ino::ROOT, "lost", FileType::Dir);
     fill(&mut lab, dir, 3);
     lab.trim();
     let omap = &mut lab.rados.object_mut(METADATA, &dir.object(0)).unwrap().omap;
@@ -394,7 +397,8 @@ fn what_stocks_journal_lacks_of_a_moved_inodes_past_is_restored() {
 fn a_directory_in_a_snapshot_has_no_negative_size() {
     let mut lab = lab();
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
-    let (before, snap) = (lab.store.newest_snap(), lab.snapshot());
+    let before = lab.store.newest_snap();
+    let snap = lab.snapshot();
     lab.edit(dir, |inode| inode.uid = 1);
     let mut txn = lab.begin();
     txn.edit_after(dir, before, false).unwrap().inode().rstat.rbytes = -5;
@@ -463,8 +467,10 @@ fn flipped_bits_in_any_object_cause_no_panic() {
     let sub = lab.create(dir, "sub", FileType::Dir);
     fill(&mut lab, sub, 6);
     lab.sync();
-    let (sound, names) = (lab.rados.clone(), lab.rados.names(METADATA));
-    let (mut opened, mut refused) = (0, 0);
+    let sound = lab.rados.clone();
+    let names = lab.rados.names(METADATA);
+    let mut opened = 0;
+    let mut refused = 0;
     for _ in 0..150 {
         lab.rados = sound.clone();
         for name in [JOURNAL.0, JOURNAL.0, lab.rng.pick(&names).as_str()] {

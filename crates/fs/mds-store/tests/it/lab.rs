@@ -30,7 +30,8 @@ impl Lab {
     pub fn new(seed: u64, limits: Limits) -> Lab {
         let config = Config { metadata_pool: METADATA, data_pools: vec![DATA], limits };
         let now = Utime::from_secs(1_000_000);
-        let (store, rng) = (Store::create(config.clone(), now, SnapId(0)), Rng::stream(seed, 0));
+        let store = Store::create(config.clone(), now, SnapId(0));
+        let rng = Rng::stream(seed, 0);
         let mut lab = Lab { store, rados: Rados::new(), rng, config, now, tid: 0, notices: Vec::new() };
         lab.opened().unwrap();
         let inst = ClientInst { name: CLIENT.name(), ..ClientInst::default() };
@@ -149,7 +150,8 @@ impl Lab {
 
     /// All names of a directory in the order of readdir.
     pub fn list(&mut self, dir: Ino, snap: SnapId) -> Vec<(String, Ino)> {
-        let (mut names, mut hash) = (Vec::new(), 0);
+        let mut names = Vec::new();
+        let mut hash = 0;
         loop {
             let frag = self.read(|store| {
                 assert!(store.load_inode(dir)?, "directory {dir} is lost");

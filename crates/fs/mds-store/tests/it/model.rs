@@ -69,7 +69,8 @@ fn compare(lab: &mut Lab, tree: &Tree, dir: Ino, snap: SnapId) {
     assert_eq!(listed, Vec::from_iter(tree[&dir].names.clone()), "directory {dir} in {snap:?}");
     for (name, ino) in listed {
         assert_eq!(lab.read(|store| lookup(store, dir, &name, snap)).map(|entry| entry.ino), Some(ino));
-        let (version, file) = (lab.store.version(ino, snap).unwrap(), &tree[&ino]);
+        let version = lab.store.version(ino, snap).unwrap();
+        let file = &tree[&ino];
         let found = (version.inode.uid, version.inode.size, version.xattrs.get(b"user.a"));
         assert_eq!(found, (file.uid, file.size, file.xattr.as_deref()), "{name}, {ino} in {snap:?}");
         if file.is_dir {

@@ -128,7 +128,8 @@ impl Run {
     fn change_inode(&mut self) -> Option<()> {
         let (_, _, ino) = self.existing()?;
         assert!(self.lab.read(|store| store.load_inode(ino)), "{ino} is not found by its number");
-        let (value, file) = (self.lab.rng.below(10_000_000), self.model.file(ino));
+        let value = self.lab.rng.below(10_000_000);
+        let file = self.model.file(ino);
         let mut txn = self.lab.begin();
         if value.is_multiple_of(3) {
             file.xattr = Some(value.to_le_bytes().into());
@@ -207,7 +208,8 @@ impl Run {
         self.lab.idle(3);
         self.lab.trim();
         self.check_notices();
-        let (stats, root) = (self.lab.store.stats(), self.lab.store.node(Ino::ROOT).unwrap().inode().rstat);
+        let stats = self.lab.store.stats();
+        let root = self.lab.store.node(Ino::ROOT).unwrap().inode().rstat;
         assert_eq!((stats.strays, stats.purge_backlog, stats.inodes), (0, 0, 12));
         assert_eq!((root.rbytes, root.rfiles, root.rsubdirs, root.rsnaps), (0, 0, 1, 0));
         assert_eq!(self.lab.rados.names(DATA), [""; 0]);

@@ -64,7 +64,8 @@ impl Admin<'_> {
 
     /// `tenant/name`, `/name`, or a name in the given user's tenant.
     pub(super) async fn bucket(&self) -> Result<Rc<Bucket>> {
-        let (name, user) = (self.need("bucket")?, self.user_id().unwrap_or_default());
+        let name = self.need("bucket")?;
+        let user = self.user_id().unwrap_or_default();
         let (tenant, name) =
             name.split_once('/').unwrap_or((self.get("tenant").unwrap_or(tenant_of(&user)), name));
         Ok(self.store.bucket(&bucket_name(tenant, name)).await?)

@@ -46,7 +46,8 @@ pub async fn quota(admin: &Admin<'_>, verb: &str) -> Result<Value> {
             .await?;
         return Ok(Value::Null);
     }
-    let (id, scope) = (admin.need_user_id()?, admin.need("quota-type")?);
+    let id = admin.need_user_id()?;
+    let scope = admin.need("quota-type")?;
     if !["user", "bucket"].contains(&scope) {
         return Err(Error::invalid("A quota's scope is user or bucket."));
     } else if verb == "get" {
@@ -84,8 +85,9 @@ pub async fn purge(admin: &Admin<'_>, bucket: &Bucket) -> Result<()> {
 }
 
 async fn stats(admin: &Admin<'_>, bucket: &Bucket) -> Result<Value> {
-    let (usage, (tenant, name), id) =
-        (admin.store.usage(bucket).await?, bucket.split_name(), format!("{:016x}", bucket.id));
+    let usage = admin.store.usage(bucket).await?;
+    let (tenant, name) = bucket.split_name();
+    let id = format!("{:016x}", bucket.id);
     let sizes = if usage.objects + usage.bytes == 0 {
         json!({})
     } else {
@@ -100,17 +102,13 @@ async fn stats(admin: &Admin<'_>, bucket: &Bucket) -> Result<Value> {
 }
 
 async fn objects(admin: &Admin<'_>) -> Result<Value> {
-    let (marker, max) = (
-        admin.get("marker").unwrap_or_default(),
-        admin.number("max-entries")?.map_or(PAGE, |max| max.max(0) as usize),
-    );
+    let marker = admin.get("marker").unwrap_or_default();
+    let max = admin.number("max-entries")?.map_or(PAGE, |max| max.max(0) as usize);
     let query = Query { marker: (marker, None), max: max.min(1000 * PAGE), ..Query::default() };
     let entries = admin.store.list_versions(&*admin.bucket().await?, query).await?.entries.into_iter();
     let describe = |(name, version): (String, Version)| {
-        let (owner, instance) = (
-            &version.attributes.owner,
-            if version.is_null { String::new() } else { version.version_id().to_string() },
-        );
+        let owner = &version.attributes.owner;
+        let instance = if version.is_null { String::new() } else { version.version_id().to_string() };
         json!({"name": name, "instance": instance, "exists": (!version.is_marker).to_string(), "meta": {
             "size": version.size, "mtime": time(version.modified), "etag": version.etag, "storage_class": version.attributes.class,
             "owner": owner.id, "owner_display_name": owner.name, "accounted_size": version.size,
@@ -137,7 +135,8 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
         ("list", Some(_)) => objects(admin).await,
         ("stats" | "info", Some(_)) => stats(admin, &*admin.bucket().await?).await,
         ("link", _) => {
-            let (bucket, owner) = (admin.bucket().await?, admin.need_user_id()?);
+            let bucket = admin.bucket().await?;
+            let owner = admin.need_user_id()?;
             let name = admin.get("new-bucket-name").unwrap_or(bucket.split_name().1);
             check_name(name)?;
             admin

@@ -100,7 +100,8 @@ fn takes(command: &str, parameter: &str) -> bool {
 }
 
 pub(crate) async fn serve(call: &mut Call) -> Result<Response> {
-    let (method, path) = (call.head.method.clone(), call.key.trim_end_matches('/').to_owned());
+    let method = call.head.method.clone();
+    let path = call.key.trim_end_matches('/').to_owned();
     let is_selected = |selector: &str| selector.is_empty() || call.head.parameter(selector).is_some();
     let route = ROUTES.iter().find(|route| (route.0, route.1) == (&method, &path) && is_selected(route.2));
     let caps = call

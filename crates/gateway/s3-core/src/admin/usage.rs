@@ -45,8 +45,8 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
         clock::parse_iso(&text.replace(' ', "T"))
             .ok_or_else(|| Error::invalid(format!("{text:?} is not YYYY-MM-DD [HH:MM:SS].")))
     };
-    let (start, end) =
-        (admin.get("start").map_or(Ok(0), parse)?, admin.get("end").map_or(Ok(u64::MAX), parse)?);
+    let start = admin.get("start").map_or(Ok(0), parse)?;
+    let end = admin.get("end").map_or(Ok(u64::MAX), parse)?;
     let wanted = |line: &UsageRecord| {
         (start..end).contains(&(line.hour * 1000))
             && admin.get("bucket").is_none_or(|name| name == line.bucket)
@@ -64,13 +64,15 @@ pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
         }
         return Ok(Value::Null);
     }
-    let (mut entries, mut summary) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut summary = Vec::new();
     for lines in lines.chunk_by(|a, b| a.0.owner == b.0.owner) {
         let buckets = lines.iter().map(|(UsageRecord { owner, hour, bucket }, traffic)| {
             json!({"bucket": bucket, "time": time(hour * 1000), "epoch": hour, "owner": owner, "categories": categories(traffic.iter())})
         });
-        let (user, all, mut total) =
-            (&lines[0].0.owner, lines.iter().flat_map(|(_, traffic)| traffic), Traffic::default());
+        let user = &lines[0].0.owner;
+        let all = lines.iter().flat_map(|(_, traffic)| traffic);
+        let mut total = Traffic::default();
         all.clone().for_each(|(_, traffic)| total.add(traffic));
         entries.push(json!({"user": user, "buckets": Value::from_iter(buckets)}));
         summary.push(json!({"user": user, "categories": categories(all), "total": sums(&total, json!({}))}));

@@ -149,7 +149,8 @@ pub async fn run(admin: &Admin<'_>, command: &str) -> Result<Value> {
             return Ok(json);
         }
         "user stats" => {
-            let (_, now) = (store.user(&id).await?, time(store.now()));
+            store.user(&id).await?;
+            let now = time(store.now());
             return Ok(
                 json!({"stats": stats(admin, &id).await?, "last_stats_sync": now, "last_stats_update": now}),
             );

@@ -103,10 +103,8 @@ pub async fn head(call: &mut Call) -> Result<Response> {
     if call.head.parameter("read-stats") != Some("true") {
         return Ok(response);
     }
-    let (usage, owner) = (
-        call.store.usage(call.bucket()).await?,
-        call.who.user.as_ref().filter(|user| user.id == call.bucket().owner),
-    );
+    let usage = call.store.usage(call.bucket()).await?;
+    let owner = call.who.user.as_ref().filter(|user| user.id == call.bucket().owner);
     let response = response.with("x-rgw-object-count", usage.objects).with("x-rgw-bytes-used", usage.bytes);
     Ok(response.with_some("x-rgw-quota-max-buckets", owner.map(|owner| owner.max_buckets)))
 }
@@ -143,7 +141,9 @@ pub async fn list(call: &mut Call) -> Result<Response> {
 /// RADOS Gateway's summary of a user.
 pub async fn usage(call: &mut Call) -> Result<Response> {
     let user = call.who.user.clone().unwrap_or_default();
-    let (usage, all, each) = (call.store.usage_of(&user.id).await?, &user.user_quota, &user.bucket_quota);
+    let usage = call.store.usage_of(&user.id).await?;
+    let all = &user.user_quota;
+    let each = &user.bucket_quota;
     Ok(Xml::bare("Usage")
         .nest("Summary", |xml| {
             xml.put("QuotaMaxBytes", limit(all, all.max_bytes))

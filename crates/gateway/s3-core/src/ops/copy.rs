@@ -132,14 +132,16 @@ pub async fn object(call: &mut Call) -> Result<Response> {
     let (version, uncommitted) = match shared {
         Some(uncommitted) => {
             call.store.admit(call.bucket(), 1, old.size).await?;
-            let (encryption, checksum) = (old.attributes.encryption.clone(), old.attributes.checksum.clone());
+            let encryption = old.attributes.encryption.clone();
+            let checksum = old.attributes.checksum.clone();
             (
                 Version { attributes: Attributes { encryption, checksum, ..attributes }, ..old.clone() },
                 uncommitted,
             )
         }
         None => {
-            let (body, class) = (&mut source.download(call, 0..old.size), &attributes.class);
+            let body = &mut source.download(call, 0..old.size);
+            let class = &attributes.class;
             let intake = Intake {
                 body,
                 length: Some(old.size),
@@ -154,7 +156,8 @@ pub async fn object(call: &mut Call) -> Result<Response> {
         }
     };
     let version = write::commit(call, version, uncommitted).await?;
-    let (mut xml, sum) = (Xml::new("CopyObjectResult"), version.attributes.checksum.as_ref());
+    let mut xml = Xml::new("CopyObjectResult");
+    let sum = version.attributes.checksum.as_ref();
     xml.put("ETag", quoted(&version.etag)).put("LastModified", clock::iso(version.modified));
     let response = write_checksum(&mut xml, sum, version.parts)
         .each("ChecksumType", sum.map(checksum::type_name))
@@ -163,8 +166,10 @@ pub async fn object(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn part(call: &mut Call) -> Result<Response> {
-    let (source, (upload, number)) = (Source::open(call).await?, open_part(call).await?);
-    let (size, wanted) = (source.object.version.size, &upload.attributes);
+    let source = Source::open(call).await?;
+    let (upload, number) = open_part(call).await?;
+    let size = source.object.version.size;
+    let wanted = &upload.attributes;
     let range = match call.head.header("x-amz-copy-source-range").map(read::parse_range) {
         None => 0..size,
         Some(Some((Some(first), Some(last)))) if first <= last && last < size => first..last + 1,
@@ -195,7 +200,8 @@ pub async fn part(call: &mut Call) -> Result<Response> {
             call.store.admit(call.bucket(), 0, range.end - range.start).await.map(|()| uncommitted)?
         }
         None => {
-            let (length, body) = (Some(range.end - range.start), &mut source.download(call, range));
+            let length = Some(range.end - range.start);
+            let body = &mut source.download(call, range);
             let intake = Intake {
                 body,
                 length,

@@ -26,10 +26,8 @@ fn matches(pattern: &str, text: &str) -> bool {
 /// The headers for a request from another origin; none unless a rule allows it.
 pub fn headers(bucket: &Bucket, request: &Request) -> Vec<(String, String)> {
     let Some(origin) = request.header("origin") else { return Vec::new() };
-    let (method, requested) = (
-        request.header(REQUEST_METHOD).unwrap_or(&request.method),
-        request.header(REQUEST_HEADERS).unwrap_or_default(),
-    );
+    let method = request.header(REQUEST_METHOD).unwrap_or(&request.method);
+    let requested = request.header(REQUEST_HEADERS).unwrap_or_default();
     let requested = requested.to_ascii_lowercase();
     let names: Vec<&str> = requested.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     let allows = |rule: &&CorsRule| {

@@ -49,7 +49,8 @@ pub async fn one(
 
 pub async fn object(call: &mut Call) -> Result<Response> {
     let names = ["if-match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time"];
-    let (id, condition) = (call.version_id()?, condition(names.map(|name| call.head.header(name)))?);
+    let id = call.version_id()?;
+    let condition = condition(names.map(|name| call.head.header(name)))?;
     let marker = one(call, &call.key, id, condition)
         .await?
         .filter(|version| version.is_marker)
@@ -60,7 +61,8 @@ pub async fn object(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn objects(call: &mut Call) -> Result<Response> {
-    let (call, is_quiet) = (&*call, call.document.flag("Quiet")? == Some(true));
+    let call = &*call;
+    let is_quiet = call.document.flag("Quiet")? == Some(true);
     let named = call
         .document
         .all("Object")

@@ -80,7 +80,8 @@ fn last<T>(listing: &Listing<T>) -> Option<&Entry<T>> {
 
 pub async fn objects(call: &mut Call) -> Result<Response> {
     let head = &call.head;
-    let (is_v2, token) = (head.parameter("list-type") == Some("2"), head.parameter("continuation-token"));
+    let is_v2 = head.parameter("list-type") == Some("2");
+    let token = head.parameter("continuation-token");
     let marker = match token.filter(|token| is_v2 && !token.is_empty()) {
         Some(token) => {
             let name = URL_SAFE_NO_PAD.decode(token).ok().and_then(|name| String::from_utf8(name).ok());
@@ -113,8 +114,8 @@ pub async fn objects(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn versions(call: &mut Call) -> Result<Response> {
-    let (key, id) =
-        (call.head.parameter("key-marker").unwrap_or_default(), call.head.given("version-id-marker"));
+    let key = call.head.parameter("key-marker").unwrap_or_default();
+    let id = call.head.given("version-id-marker");
     let page = Page::of(&call.head, "max-keys", (key, parse_version(id)?))?;
     let listing = call.store.list_versions(call.bucket(), page.query).await?;
     let mut xml = page.begin("ListVersionsResult", &listing);
@@ -137,8 +138,8 @@ pub async fn versions(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn uploads(call: &mut Call) -> Result<Response> {
-    let (key, id) =
-        (call.head.parameter("key-marker").unwrap_or_default(), call.head.given("upload-id-marker"));
+    let key = call.head.parameter("key-marker").unwrap_or_default();
+    let id = call.head.given("upload-id-marker");
     let page = Page::of(&call.head, "max-uploads", (key, parse_version(id)?))?;
     let listing = call.store.list_uploads(call.bucket(), page.query).await?;
     let mut xml = page.begin("ListMultipartUploadsResult", &listing);

@@ -102,7 +102,8 @@ pub async fn create(call: &mut Call) -> Result<Response> {
     // The object counts at its completion.
     call.store.check_quota(call.bucket(), 1, 0).await?;
     let upload = call.store.create_upload(call.bucket(), &call.key, call.requester(), attributes).await?;
-    let (mut xml, sum) = (Xml::new("InitiateMultipartUploadResult"), upload.attributes.checksum.as_ref());
+    let mut xml = Xml::new("InitiateMultipartUploadResult");
+    let sum = upload.attributes.checksum.as_ref();
     let response = Response::from(
         xml.put("Bucket", call.bucket().split_name().1)
             .put("Key", &call.key)
@@ -114,7 +115,8 @@ pub async fn create(call: &mut Call) -> Result<Response> {
 }
 
 pub async fn put_part(call: &mut Call) -> Result<Response> {
-    let (mut body, (upload, number)) = (write::take_body(call)?, open_part(call).await?);
+    let mut body = write::take_body(call)?;
+    let (upload, number) = open_part(call).await?;
     let key = DataKey::open(upload.attributes.encryption.as_ref(), &call.master, &call.head, SSE)?;
     let of_upload =
         upload.attributes.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
@@ -124,7 +126,8 @@ pub async fn put_part(call: &mut Call) -> Result<Response> {
         }
         (sent, wanted) => sent.or(wanted),
     };
-    let (length, class) = (body.length, &upload.attributes.class);
+    let length = body.length;
+    let class = &upload.attributes.class;
     let intake = Intake {
         body: &mut body,
         length,
@@ -153,7 +156,8 @@ pub async fn list_parts(call: &mut Call) -> Result<Response> {
         call.store.upload(call.bucket(), &call.key, upload_id(call)?, after, max).await?;
     check_customer_key(call, &upload)?;
 
-    let (mut xml, sum) = (Xml::new("ListPartsResult"), upload.attributes.checksum.as_ref());
+    let mut xml = Xml::new("ListPartsResult");
+    let sum = upload.attributes.checksum.as_ref();
     xml.put("Bucket", call.bucket().split_name().1).put("Key", &call.key).put("UploadId", upload.upload_id());
     xml.nest("Initiator", |xml| write_owner(xml, &upload.initiator))
         .nest("Owner", |xml| write_owner(xml, &upload.attributes.owner));
@@ -241,10 +245,12 @@ async fn admit_completion(call: &Call) -> Result<()> {
 pub async fn complete(call: &mut Call) -> Result<Response> {
     admit_completion(call).await?;
 
-    let (head, sent) = (&call.head, Algorithm::sent(&call.head)?);
+    let head = &call.head;
+    let sent = Algorithm::sent(&call.head)?;
     let assemble = |Upload { mut attributes, .. }: Upload, parts: &mut Vec<Part>| {
         *parts = named_parts(&call.document, parts)?;
-        let (size, count) = (parts.iter().map(|part| part.size).sum(), parts.len() as u32);
+        let size = parts.iter().map(|part| part.size).sum();
+        let count = parts.len() as u32;
         if head.header_number("x-amz-mp-object-size")?.is_some_and(|declared: u64| declared != size) {
             return Err(Error::bad_request(format!("The parts have {size} bytes.")));
         }
@@ -267,7 +273,8 @@ pub async fn complete(call: &mut Call) -> Result<Response> {
         .store
         .complete_upload(call.bucket(), &call.key, upload_id(call)?, &write::condition(call), &assemble)
         .await?;
-    let (mut xml, sum) = (Xml::new("CompleteMultipartUploadResult"), version.attributes.checksum.as_ref());
+    let mut xml = Xml::new("CompleteMultipartUploadResult");
+    let sum = version.attributes.checksum.as_ref();
     xml.put("Location", format!("/{}/{}", call.bucket_name, encode_path(&call.key)));
     xml.put("Bucket", call.bucket().split_name().1).put("Key", &call.key).put("ETag", quoted(&version.etag));
     let response = write_checksum(&mut xml, sum, version.parts)

@@ -60,7 +60,8 @@ pub fn parse_range(text: &str) -> Option<(Option<u64>, Option<u64>)> {
 /// As in S3, a header that is no single range is ignored.
 fn requested_range(request: &Request, version: &Version) -> Result<Option<Range<u64>>> {
     let is_other = request.header("if-range").is_some_and(|tag| entity_tags(tag) != [version.etag.as_str()]);
-    let (size, spec) = (version.size, request.header("range").and_then(parse_range).filter(|_| !is_other));
+    let size = version.size;
+    let spec = request.header("range").and_then(parse_range).filter(|_| !is_other);
     let range = match spec {
         Some((Some(first), Some(last))) if first <= last => first..last.saturating_add(1).min(size),
         Some((Some(first), None)) => first..size,
@@ -140,7 +141,8 @@ fn describe(call: &Call, mut response: Response, version: &Version) -> Response 
 
 pub async fn get(call: &mut Call) -> Result<Response> {
     let object = call.object.take().expect("the operation's row loads it");
-    let (head, version) = (&call.head, &object.version);
+    let head = &call.head;
+    let version = &object.version;
     let overrides: Vec<_> = head
         .parameters
         .iter()
@@ -213,7 +215,8 @@ pub async fn get(call: &mut Call) -> Result<Response> {
 
 pub async fn attributes(call: &mut Call) -> Result<Response> {
     let object = call.object.take().expect("the operation's row loads it");
-    let (head, version) = (&call.head, &object.version);
+    let head = &call.head;
+    let version = &object.version;
     let subject = Subject { version: Some(version), ..call.subject() };
     call.check_not_denied(subject, &versioned("GetObjectAttributes", subject.id))?;
     DataKey::open(version.attributes.encryption.as_ref(), &call.master, head, SSE)?;
@@ -221,10 +224,8 @@ pub async fn attributes(call: &mut Call) -> Result<Response> {
     let lists = head.headers.iter().filter(|(name, _)| name == "x-amz-object-attributes");
     let wanted: std::collections::BTreeSet<&str> =
         lists.flat_map(|(_, list)| list.split(',')).map(str::trim).collect();
-    let (after, max) = (
-        head.header_number("x-amz-part-number-marker")?.unwrap_or(0),
-        head.header_number("x-amz-max-parts")?.unwrap_or(1000),
-    );
+    let after = head.header_number("x-amz-part-number-marker")?.unwrap_or(0);
+    let max = head.header_number("x-amz-max-parts")?.unwrap_or(1000);
     let rest: Vec<&Part> = parts(&object).iter().filter(|part| part.number > after).collect();
     let page = &rest[..rest.len().min(max)];
     let mut xml = Xml::new("GetObjectAttributesResponse");

@@ -63,7 +63,9 @@ fn behind_star(pattern: &str) -> usize {
 
 /// `*` is any text, and `?` any character.
 pub fn wildcard(pattern: &str, text: &str) -> bool {
-    let (mut pattern, mut text, mut retry) = (pattern.chars(), text.chars(), None);
+    let mut pattern = pattern.chars();
+    let mut text = text.chars();
+    let mut retry = None;
     loop {
         let before = text.clone();
         match (pattern.next(), text.next()) {
@@ -196,7 +198,8 @@ fn principals(value: &Value) -> Result<Vec<String>> {
 
 fn is_principal(named: &str, user: Option<&User>) -> bool {
     let Some(user) = user.filter(|_| named != "*") else { return named == "*" };
-    let (tenant, name) = (tenant_of(&user.id), user.id.rsplit('$').next().unwrap_or_default());
+    let tenant = tenant_of(&user.id);
+    let name = user.id.rsplit('$').next().unwrap_or_default();
     let is_account =
         |account: &str| !account.is_empty() && account == if user.is_project { &user.id } else { tenant };
     match named.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split_once(':')) {
@@ -225,7 +228,8 @@ fn network(text: &str) -> Option<IpNet> {
 impl Condition {
     fn parse(operator: &str, key: &str, values: &Value) -> Result<Condition> {
         let (quantifier, name) = operator.split_once(':').unwrap_or(("", operator));
-        let (is_optional, is_negated) = (name.ends_with("IfExists"), name.contains("Not"));
+        let is_optional = name.ends_with("IfExists");
+        let is_negated = name.contains("Not");
         let test: Test = match name.trim_end_matches("IfExists").replacen("Not", "", 1).as_str() {
             _ if !["", "ForAnyValue", "ForAllValues"].contains(&quantifier) => {
                 return Err(bad(format!("{operator} is not known.")));
@@ -251,7 +255,8 @@ impl Condition {
         };
         // A tag's name keeps its case.
         let (kind, tag) = key.split_at(key.find('/').unwrap_or(key.len()));
-        let (key, values) = (kind.to_ascii_lowercase() + tag, strings(values)?);
+        let key = kind.to_ascii_lowercase() + tag;
+        let values = strings(values)?;
         if !KEYS.split(' ').any(|known| known == key)
             && !KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
         {
@@ -330,7 +335,8 @@ impl Statement {
                 conditions.push(Condition::parse(operator, key, values)?);
             }
         }
-        let (allows, principals) = (value["Effect"] == "Allow", set(value, "Principal", principals)?);
+        let allows = value["Effect"] == "Allow";
+        let principals = set(value, "Principal", principals)?;
         if !allows && value["Effect"] != "Deny" {
             return Err(bad("Effect is Allow or Deny."));
         } else if allows && principals.is_inverted {

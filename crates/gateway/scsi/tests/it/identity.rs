@@ -40,7 +40,8 @@ fn every_listed_page_and_command_is_there() {
 #[test]
 fn growth_is_told_once_to_each_nexus_and_not_to_inquiry() {
     let mut rig = Rig::new();
-    let (a, b) = (rig.login("a"), rig.login("b"));
+    let a = rig.login("a");
+    let b = rig.login("b");
     rig.disk.resize(1 << 30);
     rig.disk.resize(1 << 42);
     rig.get(a, &[0x12, 0, 0, 0, 36]);
@@ -68,9 +69,12 @@ fn another_lun_has_no_unit() {
 #[test]
 fn modes_take_effect_for_all_or_are_refused_whole() {
     let mut rig = Rig::new();
-    let (a, b) = (rig.login("a"), rig.login("b"));
+    let a = rig.login("a");
+    let b = rig.login("b");
     let mut list = rig.get(a, &[0x5a, 0x10, 0x3f, 0, 0, 0, 0, 1, 0]).to_vec();
-    let (select, caching, control) = ([0x55, 0x10, 0, 0, 0, 0, 0, 0, list.len() as u8], 36, 56);
+    let select = [0x55, 0x10, 0, 0, 0, 0, 0, 0, list.len() as u8];
+    let caching = 36;
+    let control = 56;
     (list[control + 2], list[control + 4]) = (list[control + 2] | 0x04, 0x08);
     // There is no write cache to switch on.
     list[caching + 2] = 0x04;

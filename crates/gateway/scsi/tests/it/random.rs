@@ -9,14 +9,19 @@ use std::collections::BTreeMap;
 #[test]
 fn contending_writers_are_serialized() {
     for seed in 0..20 {
-        let (mut rng, mut rig) = (Rng::new(seed), Rig::new());
+        let mut rng = Rng::new(seed);
+        let mut rig = Rig::new();
         let nexuses = ["a", "b", "c"].map(|port| rig.login(port));
         // Each block is one byte, repeated.
-        let (mut model, mut expected) = ([0_u8; 24], BTreeMap::new());
+        let mut model = [0_u8; 24];
+        let mut expected = BTreeMap::new();
         for _ in 0..200 {
-            let (lba, count, byte) = (rng.below(16), 1 + rng.below(4) as u32, rng.below(4) as u8);
+            let lba = rng.below(16);
+            let count = 1 + rng.below(4) as u32;
+            let byte = rng.below(4) as u8;
             let blocks = &mut model[lba as usize..][..count as usize];
-            let (data, mut answer) = (vec![byte; count as usize * 512], Answer::Good);
+            let data = vec![byte; count as usize * 512];
+            let mut answer = Answer::Good;
             let (cdb, data) = match rng.below(6) {
                 kind @ 0..3 => {
                     blocks.fill(byte);

@@ -62,8 +62,10 @@ fn each_type_admits_the_same_ports_after_a_takeover() {
 #[test]
 fn a_change_counts_only_once_it_is_stored_and_changes_take_turns() {
     let mut rig = Rig::new();
-    let (a, b) = (rig.login("a"), rig.login("b"));
-    let (first, second) = (start(&mut rig, a, (REGISTER, 0, 0, 1)), start(&mut rig, b, (REGISTER, 0, 0, 2)));
+    let a = rig.login("a");
+    let b = rig.login("b");
+    let first = start(&mut rig, a, (REGISTER, 0, 0, 1));
+    let second = start(&mut rig, b, (REGISTER, 0, 0, 2));
     assert_eq!((rig.ios.len(), rig.answer_to(first)), (1, None));
     assert_eq!(report(&mut rig, b, 0), [0; 8][..]);
     rig.complete_with(Completion::Failed);
@@ -108,7 +110,8 @@ fn a_waiting_write_is_refused_after_a_plain_preempt() {
 #[test]
 fn wrong_changes_are_refused_and_store_nothing() {
     let (mut rig, [a, b, _]) = reserved(1);
-    let (stranger, before) = (rig.login("z"), rig.stored.clone());
+    let stranger = rig.login("z");
+    let before = rig.stored.clone();
     for (nexus, wrong, expected) in [
         (a, (REGISTER, 0, 9, 4), Answer::Conflict),
         (stranger, (CLEAR, 0, 0, 0), Answer::Conflict),

@@ -80,7 +80,8 @@ impl Rig {
 
     /// A gateway that takes over.
     pub fn after(stored: Bytes) -> Rig {
-        let (disk, bytes) = (Disk::new(config(), &stored).unwrap(), vec![0; BLOCKS as usize * 512]);
+        let disk = Disk::new(config(), &stored).unwrap();
+        let bytes = vec![0; BLOCKS as usize * 512];
         Rig { disk, bytes, stored, ios: Vec::new(), events: Vec::new(), data: BTreeMap::new(), tag: 0 }
     }
 

@@ -6,7 +6,8 @@ use scsi::{Attribute, Command, Function, Initiator, MAX_TASKS, Output, Task};
 #[test]
 fn an_ordered_command_divides_its_own_nexus_only() {
     let mut rig = Rig::new();
-    let (a, b) = (rig.login("a"), rig.login("b"));
+    let a = rig.login("a");
+    let b = rig.login("b");
     rig.start(a, &read(0, 1), &[]);
     let ordered = Command { attribute: Attribute::Ordered, ..rig.command(a, &read(1, 1), &[]) };
     rig.submit(ordered);
@@ -56,7 +57,8 @@ fn an_abort_is_complete_when_the_io_is_and_stops_the_rest() {
 #[test]
 fn a_reset_aborts_all_and_ends_a_reserve_unless_a_reader_asks() {
     let mut rig = Rig::new();
-    let (a, b) = (rig.login("a"), rig.login("b"));
+    let a = rig.login("a");
+    let b = rig.login("b");
     let reader = rig.login_as(Initiator { port: "c".into(), read_only: true });
     assert_eq!(rig.answer(a, &[0x16], &[]), Answer::Good);
     let task = rig.start(a, &write(0, 1), &[1; 512]);
@@ -74,13 +76,15 @@ fn a_reset_aborts_all_and_ends_a_reserve_unless_a_reader_asks() {
 #[test]
 fn a_command_whose_data_is_late_holds_nobody_up() {
     let mut rig = Rig::new();
-    let (a, b) = (rig.login("a"), rig.login("b"));
+    let a = rig.login("a");
+    let b = rig.login("b");
     let mut late = |lba| {
         let command = rig.command(a, &write(lba, 1), &[1; 512]);
         rig.data.clear();
         rig.submit(command)
     };
-    let (damaged, beyond) = (late(0), late(100));
+    let damaged = late(0);
+    let beyond = late(100);
     assert_eq!(rig.answer(b, &write(0, 1), &[2; 512]), Answer::Good);
     rig.disk.receive_failed(damaged);
     rig.disk.resize(512);

@@ -108,13 +108,15 @@ impl World {
 
     /// One step of all hosts' balancers.
     pub fn run_balancers(&mut self) {
-        let (now, mut holders) = (self.now, BTreeMap::new());
+        let now = self.now;
+        let mut holders = BTreeMap::new();
         let hosts = self.state().map(|state| state.balancer.placements.clone());
         let fenced = self.state().map(|state| state.compute.fences.clone());
         let connected = self.hosts.iter().filter(|host| host.has_power && host.cut_until <= now);
         let reachable: Vec<IpAddr> = connected.map(|host| host.address).collect();
         for host in &mut self.hosts {
-            let (own, is_cut) = (&mut host.balancers, host.cut_until > now);
+            let own = &mut host.balancers;
+            let is_cut = host.cut_until > now;
             if host.agent.is_none() {
                 (own.coming, own.applied, own.news) = Default::default();
                 own.is_excused |= is_cut;

@@ -40,8 +40,8 @@ impl World {
         if self.hosts[n].address_report == AddressReport::Due {
             let host = &self.hosts[n];
             let address = if self.fences.misreports { address(100 + n) } else { host.address };
-            let (path, secret) =
-                (format!("/compute/agents/{}/ceph-addresses", host.name), host.secret.clone());
+            let path = format!("/compute/agents/{}/ceph-addresses", host.name);
+            let secret = host.secret.clone();
             self.hosts[n].address_report =
                 AddressReport::Sent(self.send(Post, &path, &secret, "", &json!([address])));
         }

@@ -114,13 +114,17 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
         let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
         let mut words = asks.splitn(4, ' ');
         let mut word = || words.next().unwrap_or_default();
-        let (call, target, status, body) = (word(), word(), word(), word());
+        let call = word();
+        let target = word();
+        let status = word();
+        let body = word();
         let (method, minor) = call.split_once('@').unwrap();
         let body = if body.is_empty() { "null" } else { body };
         let body: Value = serde_json::from_str(&filled(body, ids)).unwrap_or_else(|e| panic!("{line}: {e}"));
         let path = format!("/{service}{}", filled(target, ids));
         let answer = w.call(Method::parse(method).unwrap(), &path, service, minor, &body);
-        let (status, ours): (u64, Value) = (status.parse().unwrap(), answer.value());
+        let status: u64 = status.parse().unwrap();
+        let ours: Value = answer.value();
         if u64::from(answer.status) != status {
             wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));
             continue;
@@ -169,8 +173,8 @@ fn answers_have_the_form_of_stocks() {
         ("node", "node"),
     ];
     let mut ids: BTreeMap<String, String> = fixed.iter().map(|(k, v)| ((*k).into(), (*v).into())).collect();
-    let (scenario, recorded) =
-        (include_str!("../golden/compute.txt"), include_str!("../golden/compute.jsonl"));
+    let scenario = include_str!("../golden/compute.txt");
+    let recorded = include_str!("../golden/compute.jsonl");
     compare(&mut w, "compute", scenario, recorded, &mut ids);
     let disk = json!({"source_type": "blank", "destination_type": "local", "boot_index": 0});
     let server = json!({"name": "p", "flavorRef": ids["small"], "networks": "none", "block_device_mapping_v2": [disk]});
@@ -178,7 +182,7 @@ fn answers_have_the_form_of_stocks() {
     ids.insert("server".into(), made["server"]["id"].as_str().unwrap().into());
     let providers = w.ok(Method::Get, "/placement/resource_providers", Value::Null);
     ids.insert("provider".into(), providers["resource_providers"][0]["uuid"].as_str().unwrap().into());
-    let (scenario, recorded) =
-        (include_str!("../golden/placement.txt"), include_str!("../golden/placement.jsonl"));
+    let scenario = include_str!("../golden/placement.txt");
+    let recorded = include_str!("../golden/placement.jsonl");
     compare(&mut w, "placement", scenario, recorded, &mut ids);
 }

@@ -263,8 +263,8 @@ fn the_passphrase_of_a_volume_follows_its_guest_from_host_to_host() {
     let luks = id_of(&w.ok(Post, &types, json!({"volume_type": {"name": "luks"}})));
     let encryption = json!({"provider": "luks", "control_location": "front-end"});
     w.ok(Post, &format!("{types}/{luks}/encryption"), json!({"encryption": encryption}));
-    let (id, volume) =
-        (boot(&mut w, &network, "small"), new_volume(&mut w, json!({"size": 1, "volume_type": luks})));
+    let id = boot(&mut w, &network, "small");
+    let volume = new_volume(&mut w, json!({"size": 1, "volume_type": luks}));
     let has_passphrase = |w: &World, host: usize| {
         w.hosts[host].desired.servers.iter().flat_map(|s| &s.disks).any(|d| d.passphrase.is_some())
     };

@@ -78,7 +78,8 @@ fn act(w: &mut World, id: &str, action: Value, then: &str) {
 }
 
 fn attach(w: &mut World, server: &str, volume: &str, minor: &str) -> Answer {
-    let (path, body) = (format!("{SERVERS}/{server}/os-volume_attachments"), json!({"volumeId": volume}));
+    let path = format!("{SERVERS}/{server}/os-volume_attachments");
+    let body = json!({"volumeId": volume});
     let answer = w.call(Post, &path, "compute", minor, &json!({"volumeAttachment": body}));
     w.run(30);
     answer
@@ -163,8 +164,8 @@ fn a_server_of_level_1_keeps_its_hardware_until_it_is_rebuilt() {
     set_specs(&mut w, "small", json!({"quota:disk_total_iops_sec": "70", "hw:cpu_policy": "dedicated"}));
     let image = image(&mut w, modern());
     let id = server(&mut w, json!({"imageRef": image, "config_drive": true}));
-    let (locked, kind) =
-        (volume(&mut w, None), volume_type(&mut w, "shared", json!({"multiattach": "<is> True"})));
+    let locked = volume(&mut w, None);
+    let kind = volume_type(&mut w, "shared", json!({"multiattach": "<is> True"}));
     volume_action(&mut w, &locked, json!({"os-update_readonly_flag": {"readonly": true}}));
     assert_eq!(attach(&mut w, &id, &locked, "79").status, 200);
     let shared = volume(&mut w, Some(&kind));
@@ -225,7 +226,8 @@ fn a_boot_volume_brings_its_image_metadata_and_mappings_choose_buses() {
 fn what_would_not_be_obeyed_is_refused_by_name() {
     let mut w = world();
     let id = server_of(&mut w, json!({"os_require_quiesce": "yes"}));
-    let (tpm, action) = (image(&mut w, json!({"hw_tpm_version": "1.2"})), format!("{SERVERS}/{id}/action"));
+    let tpm = image(&mut w, json!({"hw_tpm_version": "1.2"}));
+    let action = format!("{SERVERS}/{id}/action");
     set_specs(&mut w, "large", json!({"hw:mem_page_size": "large"}));
     refused(&request(&mut w, json!({"imageRef": tpm})), 400, "hw_tpm_version");
     for (body, status, naming) in [
@@ -322,7 +324,8 @@ fn a_scsi_bus_has_disks_behind_sdz_and_virtio_has_not() {
     });
     let refusal = request(&mut w, virtio);
     assert!(refusal.status == 403 && refusal.value().to_string().contains("on the bus virtio: 26."));
-    let (id, more) = (server(&mut w, scsi), volume(&mut w, None));
+    let id = server(&mut w, scsi);
+    let more = volume(&mut w, None);
     let body = json!({"volumeAttachment": {"volumeId": more, "device": "/dev/sdab"}});
     let attached = w.ok(Post, &format!("{SERVERS}/{id}/os-volume_attachments"), body);
     assert_eq!(attached["volumeAttachment"]["device"], "/dev/sdab");

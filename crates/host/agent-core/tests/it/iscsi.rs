@@ -72,7 +72,8 @@ fn attachment(volume: &str, initiator: &str) -> Value {
 
 /// A server on the first host with a volume: their ids.
 fn server_with_volume(w: &mut World, network: &str, root: &str) -> (String, String) {
-    let (server, volume) = (boot(w, network, "small"), new_volume(w, root, None));
+    let server = boot(w, network, "small");
+    let volume = new_volume(w, root, None);
     let path = format!("/compute/v2.1/servers/{server}/os-volume_attachments");
     w.ok(Post, &path, json!({"volumeAttachment": {"volumeId": volume}}));
     until(w, has_status(format!("{root}/volumes/{volume}"), "in-use"));
@@ -94,8 +95,8 @@ fn a_secret_works_when_it_is_told_and_has_ended_when_its_attachment_has() {
     let (mut w, _, root) = iscsi_site(1);
     let volume = new_volume(&mut w, &root, None);
     let made = w.ok(Post, &format!("{root}/attachments"), attachment(&volume, "iqn.A"));
-    let (path, info) =
-        (format!("{root}/attachments/{}", id_of(&made)), &made["attachment"]["connection_info"]);
+    let path = format!("{root}/attachments/{}", id_of(&made));
+    let info = &made["attachment"]["connection_info"];
     let [login] = &w.targets.logins[&volume][..] else { panic!("one login") };
     let iqn = format!("iqn.2010-10.org.openstack:volume-{volume}");
     let expected = json!({
@@ -129,7 +130,8 @@ fn a_reader_sees_no_secret() {
     };
     let roles =
         format!("/identity/v3/projects/{}/users/{}/roles", find("projects", "admin"), find("users", "admin"));
-    let (reader, admin) = (find("roles", "reader"), find("roles", "admin"));
+    let reader = find("roles", "reader");
+    let admin = find("roles", "admin");
     w.ok(Put, &format!("{roles}/{reader}"), Value::Null);
     w.ok(Delete, &format!("{roles}/{admin}"), Value::Null);
     let shown = w.ok(Get, &format!("{root}/attachments/{id}"), Value::Null).to_string();
@@ -139,7 +141,8 @@ fn a_reader_sees_no_secret() {
 #[test]
 fn silent_gateways_leave_no_attachment_behind_and_end_none() {
     let (mut w, _, root) = iscsi_site(2);
-    let (volume, token) = (new_volume(&mut w, &root, None), w.admin.clone());
+    let volume = new_volume(&mut w, &root, None);
+    let token = w.admin.clone();
     let refused = |w: &mut World, method, path: &str, body: Value| {
         let number = w.send(method, path, &token, "volume 3.70", &body);
         until(w, |w| w.answers.contains_key(&number));
@@ -180,7 +183,8 @@ fn a_type_chooses_and_a_deletion_waits_for_the_gateways() {
     assert!(configure(&mut w, Protocol::Rbd, Some("iscsi")));
     let kind = json!({"name": "san", "extra_specs": {"storage_protocol": "iSCSI"}});
     w.ok(Post, &format!("{root}/types"), json!({"volume_type": kind}));
-    let (_, san) = (server_with_volume(&mut w, &network, &root), new_volume(&mut w, &root, Some("san")));
+    server_with_volume(&mut w, &network, &root);
+    let san = new_volume(&mut w, &root, Some("san"));
     w.ok(Post, &format!("{root}/attachments"), attachment(&san, "a"));
     assert_eq!(Vec::from_iter(w.targets.logins.keys()), [&san]);
     w.targets.is_silent = true;

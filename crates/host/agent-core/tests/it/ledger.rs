@@ -133,7 +133,8 @@ impl World {
         if self.ledger.is_none() {
             return;
         }
-        let (open, now) = (self.check_writers(), Timestamp::from(START + self.now));
+        let open = self.check_writers();
+        let now = Timestamp::from(START + self.now);
         let mut ledger = self.ledger.take().expect("there is one");
         let own = |name: &String| format!("vms/{name}");
         let mut remove = |name: &String| ledger.remove(&own(name), open.contains(&own(name)));
@@ -147,7 +148,8 @@ impl World {
                 ledger.snapshots(&own(name)).entry(BEFORE_RESIZE.into()).or_insert((now, None));
             }
             JobSpec::Disks(DiskJob::GoBack { name, not_before }) => {
-                let (name, is_trusted) = (own(name), ledger.trusts_snapshots);
+                let name = own(name);
+                let is_trusted = ledger.trusts_snapshots;
                 let taken = ledger.snapshots(&name).get(BEFORE_RESIZE).map(|(taken, _)| *taken);
                 if taken.is_some_and(|taken| is_trusted || taken >= *not_before) {
                     ledger.lose(&name, Some(BEFORE_RESIZE), open.contains(&name));

@@ -183,7 +183,9 @@ impl Members {
     }
 
     fn boot(&mut self, slot: usize) {
-        let (time, nonce, mut key) = (self.time(), self.rng.next_u64(), [0; 32]);
+        let time = self.time();
+        let nonce = self.rng.next_u64();
+        let mut key = [0; 32];
         self.rng.fill(&mut key);
         let Some(store) = self.slots[slot].store.as_mut().filter(|store| !store.is_retired) else { return };
         let loaded = store.open();
@@ -242,7 +244,8 @@ impl Members {
         }
         let running: Vec<usize> = (0..SLOTS).filter(|n| self.get(*n).is_some()).collect();
         for (from, to) in running.iter().flat_map(|from| running.iter().map(move |to| (*from, *to))) {
-            let (cut, is_up) = (self.link(from, to).cut.clone(), self.link(from, to).session.is_some());
+            let cut = self.link(from, to).cut.clone();
+            let is_up = self.link(from, to).session.is_some();
             if cut.contains(&now) || self.rng.chance(self.lag) {
                 self.slow.insert((from, to));
             }

@@ -158,13 +158,15 @@ fn a_server_moves_live_with_its_port_and_volume_there_and_back() {
     until(&mut w, |w| last(w, &id)["status"] == "completed");
     assert_eq!((host_of(&mut w, &id), memory_used(&mut w)), (json!("node-1"), vec![0, 3072, 256]));
     assert_eq!(w.api_request(Get, &path, Value::Null).status, 404);
-    let (port, volume) = (port(&mut w, &id), w.ok(Get, &format!("{volumes}/{volume}"), Value::Null));
+    let port = port(&mut w, &id);
+    let volume = w.ok(Get, &format!("{volumes}/{volume}"), Value::Null);
     assert_eq!((&port["binding:host_id"], &port["binding:profile"]), (&json!("node-1"), &json!({})));
     assert_eq!(volume["volume"]["attachments"][0]["host_name"], "node-1");
     settle(&mut w, &id, "ACTIVE");
 
     // Back at once, and paused so that the copy ends.
-    let (path, began) = (migrate(&mut w, &id, 0), w.now);
+    let path = migrate(&mut w, &id, 0);
+    let began = w.now;
     until(&mut w, |w| last(w, &id)["status"] == "running");
     w.ok(Post, &format!("{path}/action"), json!({"force_complete": null}));
     settle(&mut w, &id, "ACTIVE");
@@ -248,7 +250,8 @@ fn a_crash_at_any_step_leaves_one_running_copy_that_was_never_restarted() {
     let id = boot(&mut w, &network, "small");
     let mut outcomes = std::collections::BTreeSet::new();
     for (steps, case) in (0..22).flat_map(|steps| (0..4).map(move |case| (steps, case))) {
-        let (source, before) = (copies(&w, &id)[0].0, w.boots);
+        let source = copies(&w, &id)[0].0;
+        let before = w.boots;
         migrate(&mut w, &id, 1 - source);
         w.run(steps);
         crashes[case / 2](&mut w, case % 2);

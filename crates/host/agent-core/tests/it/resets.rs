@@ -88,7 +88,8 @@ fn a_revert_undoes_the_last_resize_and_no_earlier_move() {
         assert_eq!(record(&w, &id).hosts().count(), 1);
         w.run(15);
         ledger(&mut w).keeps_snapshots = handled > 1;
-        let (home, writes) = (host_of(&mut w, &id), ledger(&mut w).writes);
+        let home = host_of(&mut w, &id);
+        let writes = ledger(&mut w).writes;
         complete(&mut w, &id, resize("large"), "VERIFY_RESIZE");
         ledger(&mut w).permit(&id, Loss::Since(writes));
         complete(&mut w, &id, json!({"revertResize": null}), "ACTIVE");
@@ -190,8 +191,10 @@ fn a_resize_keeps_to_the_image_and_gives_local_disks_their_sizes() {
 #[test]
 fn a_reset_gives_nobody_a_volume_that_is_written_to() {
     let (mut w, id) = running(8);
-    let (image, path) = (new_image(&mut w), new_volume(&mut w));
-    let (volume, action) = (path.rsplit('/').next().unwrap(), format!("{path}/action"));
+    let image = new_image(&mut w);
+    let path = new_volume(&mut w);
+    let volume = path.rsplit('/').next().unwrap();
+    let action = format!("{path}/action");
     let attachments = format!("/compute/v2.1/servers/{id}/os-volume_attachments");
     let attach = json!({"volumeAttachment": {"volumeId": volume}});
     let is = |w: &mut World, status: &str| w.ok(Get, &path, Value::Null)["volume"]["status"] == status;

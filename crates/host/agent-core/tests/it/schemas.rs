@@ -49,10 +49,12 @@ fn signature(method: &str, path: &str, action: &str, minor: u16) -> Option<Signa
 
 #[test]
 fn stocks_responses_fit_our_schemas() {
-    let (mut checked, mut wrong) = (0, Vec::new());
+    let mut checked = 0;
+    let mut wrong = Vec::new();
     for line in include_str!("../golden/compute.jsonl").lines() {
         let recorded: Value = serde_json::from_str(line).unwrap();
-        let (call, action) = (recorded["call"].as_str().unwrap(), recorded["action"].as_str().unwrap());
+        let call = recorded["call"].as_str().unwrap();
+        let action = recorded["action"].as_str().unwrap();
         let (method, path) = call.split_once(' ').unwrap();
         let minor = recorded["minor"].as_u64().unwrap().try_into().unwrap();
         let found =
@@ -129,7 +131,8 @@ fn our_responses_are_as_the_openapi_documents_say() {
     let of_admins = of_admin().map(str::to_owned).chain(Scene::default().of_other_routes());
     let lines =
         of_member().map(|line| ("member", line.to_owned())).chain(of_admins.map(|line| ("admin", line)));
-    let (mut scene, mut documents) = (Scene::default(), BTreeMap::new());
+    let mut scene = Scene::default();
+    let mut documents = BTreeMap::new();
     let wrong: Vec<_> =
         lines.filter_map(|(user, line)| undescribed(&mut scene, &mut documents, user, &line)).collect();
     assert!(documents.len() >= 5 && wrong.is_empty(), "{}", wrong.join("\n"));

@@ -163,8 +163,9 @@ fn a_host_that_comes_back_runs_what_it_should() {
     let mut w = World::new(2, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(10);
-    let (runs, stays, goes) =
-        (create(&mut w, "a", "small"), create(&mut w, "b", "small"), create(&mut w, "c", "small"));
+    let runs = create(&mut w, "a", "small");
+    let stays = create(&mut w, "b", "small");
+    let goes = create(&mut w, "c", "small");
     for id in [&runs, &stays, &goes] {
         settle(&mut w, id, "ACTIVE");
     }
@@ -196,7 +197,8 @@ fn with_volume() -> (World, String, String, String) {
     let mut w = World::new(4, 1, FaultProfile::GOOD);
     flavors(&mut w);
     w.run(1);
-    let (id, volumes) = (create(&mut w, "s", "small"), format!("{}/volumes", volume_root(&mut w)));
+    let id = create(&mut w, "s", "small");
+    let volumes = format!("{}/volumes", volume_root(&mut w));
     let volume = id_of(&w.ok(Post, &volumes, json!({"volume": {"size": 1}})));
     let path = format!("{volumes}/{volume}");
     settle(&mut w, &id, "ACTIVE");

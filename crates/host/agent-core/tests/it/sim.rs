@@ -88,7 +88,8 @@ pub fn add_member(w: &mut World, slot: usize) {
 fn member_fault(w: &mut World) {
     let any = w.rng.index(SLOTS);
     let slot = w.members.leader().filter(|_| w.rng.one_in(2)).unwrap_or(any);
-    let (other, most) = (w.rng.index(SLOTS), *w.rng.pick(&[3, 30]));
+    let other = w.rng.index(SLOTS);
+    let most = *w.rng.pick(&[3, 30]);
     let time = w.rng.up_to(Duration::from_secs(most));
     match w.rng.below(10) {
         0..=2 => w.members.kill(slot, time),
@@ -147,7 +148,8 @@ impl Run {
     }
 
     fn create_server(&mut self) -> Option<()> {
-        let (on_volume, has_drive) = (self.w.rng.one_in(2), self.w.rng.one_in(8));
+        let on_volume = self.w.rng.one_in(2);
+        let has_drive = self.w.rng.one_in(8);
         let disk = json!({
             "source_type": "image", "uuid": self.image, "boot_index": 0, "volume_size": 1,
             "destination_type": if on_volume { "volume" } else { "local" }, "delete_on_termination": true,
@@ -182,7 +184,8 @@ impl Run {
     }
 
     fn act(&mut self, id: &str) -> Option<()> {
-        let (began, before) = (self.w.now, status(&mut self.w, id));
+        let began = self.w.now;
+        let before = status(&mut self.w, id);
         let before = before.split('/').next()?;
         let names: &[&str] = match before {
             "VERIFY_RESIZE" | "REVERT_RESIZE" => &["confirmResize", "revertResize"],
@@ -204,7 +207,8 @@ impl Run {
         // While members failed, the server may have stopped or started. An evacuation hides its state.
         if self.w.now != began || before == "REBUILD" {
             let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
-            let (state, is_shut_down) = (&shown["OS-EXT-STS:vm_state"], shown["OS-EXT-STS:power_state"] == 4);
+            let state = &shown["OS-EXT-STS:vm_state"];
+            let is_shut_down = shown["OS-EXT-STS:power_state"] == 4;
             was_off = state == "stopped" || state == "resized" && is_shut_down;
         }
         let s = self.servers.get_mut(id)?;
@@ -249,7 +253,8 @@ impl Run {
         for _ in 0..self.w.rng.range(1, 3) {
             let steps = self.w.rng.below(if aims { 5 } else { 25 });
             self.w.run(steps as u32);
-            let (host, fault) = (*self.w.rng.pick(&[source, target]), self.w.rng.below(17));
+            let host = *self.w.rng.pick(&[source, target]);
+            let fault = self.w.rng.below(17);
             if self.is_verbose {
                 println!("{:?} fault {fault} of a migration, host {host}", self.w.now);
             }
@@ -304,7 +309,8 @@ impl Run {
         };
         let (id, server) =
             all.get(self.w.rng.index(all.len())).map(|(id, v)| ((*id).clone(), v.server.clone()))?;
-        let (path, to) = (format!("{}/volumes/{id}/action", self.root), *self.w.rng.pick(&BACKENDS));
+        let path = format!("{}/volumes/{id}/action", self.root);
+        let to = *self.w.rng.pick(&BACKENDS);
         let action = match self.w.rng.below(6) {
             0 => retype("__DEFAULT__"),
             1 | 2 => json!({"os-migrate_volume": {"host": format!("loligo@{to}")}}),
@@ -327,12 +333,14 @@ impl Run {
         let any = self.w.rng.index(HOSTS);
         let host = (0..HOSTS).find(|n| pivots(&self.w, *n)).unwrap_or(any);
         for _ in 0..self.w.rng.range(1, 3) {
-            let (steps, fault) = (self.w.rng.below(10), self.w.rng.below(16));
+            let steps = self.w.rng.below(10);
+            let fault = self.w.rng.below(16);
             self.w.run(steps as u32);
             if self.is_verbose {
                 println!("{:?} fault {fault} of a volume's move, host {host}", self.w.now);
             }
-            let (w, server) = (&mut self.w, server.as_ref().filter(|id| self.servers.contains_key(*id)));
+            let w = &mut self.w;
+            let server = server.as_ref().filter(|id| self.servers.contains_key(*id));
             match (fault, server) {
                 (0..=2, _) => w.kill_agent(host),
                 (3 | 4, _) => w.hosts[host].fake.restart_daemon(w.now),
@@ -421,7 +429,8 @@ impl Run {
                 self.volumes.get_mut(&id)?.gib = gib;
             }
             9..=14 => {
-                let (id, server) = (volume?, server?);
+                let id = volume?;
+                let server = server?;
                 let path = |server: &str| format!("{SERVERS}/{server}/os-volume_attachments");
                 let holder = self.volumes[&id].server.clone();
                 match &holder {
@@ -444,7 +453,8 @@ impl Run {
 
     fn one_fault(&mut self) {
         let w = &mut self.w;
-        let (host, fault) = (w.rng.index(HOSTS), w.rng.below(40));
+        let host = w.rng.index(HOSTS);
+        let fault = w.rng.below(40);
         if self.is_verbose {
             println!("{:?} fault {fault}, host {host}", w.now);
         }
@@ -663,7 +673,8 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);
     let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(5), |_| 1);
-    let (mut outcomes, mut findings) = (Outcomes::new(), Vec::new());
+    let mut outcomes = Outcomes::new();
+    let mut findings = Vec::new();
     for seed in start..start + count {
         match run(seed, one.is_some(), World::use_balancers) {
             Ok(more) => more.into_iter().for_each(|(outcome, n)| *outcomes.entry(outcome).or_default() += n),

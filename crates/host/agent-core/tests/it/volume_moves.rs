@@ -56,7 +56,8 @@ impl Scene {
     fn free() -> Scene {
         let (mut w, network) = site(1, 2);
         add_backends(&mut w);
-        let (root, server) = (volume_root(&mut w), boot(&mut w, &network, "small"));
+        let root = volume_root(&mut w);
+        let server = boot(&mut w, &network, "small");
         let body = json!({"volume": {"size": 2, "volume_type": "ceph"}});
         let volume = id_of(&w.ok(Post, &format!("{root}/volumes"), body));
         let mut scene = Scene { w, root, server, volume };
@@ -155,7 +156,8 @@ fn a_free_volume_moves_and_its_quota_follows_its_type() {
 #[test]
 fn within_one_pool_only_the_record_changes_and_snapshots_follow_a_new_type() {
     let mut s = Scene::attached();
-    let (ordered, migrate) = (s.w.ordered, json!({"os-migrate_volume": {"host": "loligo@twin#twin"}}));
+    let ordered = s.w.ordered;
+    let migrate = json!({"os-migrate_volume": {"host": "loligo@twin#twin"}});
     assert_eq!(s.action(migrate.clone()), 400, "its type names another backend");
     assert_eq!(s.action(retype("__DEFAULT__")), 202);
     assert_eq!(s.action(migrate), 202);
@@ -207,7 +209,8 @@ fn a_moving_volume_takes_no_other_work() {
     let mut s = Scene::attached();
     s.action(retype("__DEFAULT__"));
     assert_eq!(s.action(json!({"os-migrate_volume": {"host": "loligo@fast"}})), 202);
-    let (root, id) = (s.root.clone(), s.volume.clone());
+    let root = s.root.clone();
+    let id = s.volume.clone();
     for (method, path, body) in [
         (Post, format!("{}/action", s.path()), json!({"os-extend": {"new_size": 3}})),
         (Post, format!("{}/action", s.path()), json!({"os-force_detach": {}})),

@@ -66,7 +66,8 @@ impl Swap {
         self.await_end();
         let statuses = if is_swapped { ["available", "in-use"] } else { ["in-use", "available"] };
         assert_eq!(self.statuses(), statuses);
-        let (s, new) = (&mut self.s, &self.new);
+        let s = &mut self.s;
+        let new = &self.new;
         let volume = if is_swapped { new.clone() } else { s.volume.clone() };
         let listed = s.w.ok(Get, &s.attachments(), Value::Null)["volumeAttachments"].take();
         let [attachment] = &listed.as_array().unwrap()[..] else { panic!("{listed}") };
@@ -85,7 +86,8 @@ impl Swap {
 fn a_running_guest_gets_the_new_volume_with_its_size_and_the_old_one_keeps_its_image() {
     for (volume_type, size) in [("ceph", 2), ("fast", 3)] {
         let mut swap = Swap::to(volume_type, size);
-        let (boots, old) = (swap.s.w.boots, image(&swap.s.w, &swap.s.volume));
+        let boots = swap.s.w.boots;
+        let old = image(&swap.s.w, &swap.s.volume);
         swap.s.w.ok(
             Post,
             &format!("{}/snapshots", swap.s.root),

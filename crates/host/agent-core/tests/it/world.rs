@@ -386,7 +386,8 @@ impl World {
     }
     /// The same with this header of a microversion.
     pub fn api_request_at(&mut self, version: &str, method: Method, target: &str, body: Value) -> Answer {
-        let (token, key) = (self.admin.clone(), self.last.to_string());
+        let token = self.admin.clone();
+        let key = self.last.to_string();
         self.until_answered(|w, _| {
             let mut request = w.request(method, target, &token, version, &body);
             request.headers.push(("idempotency-key".into(), key.clone()));
@@ -395,7 +396,8 @@ impl World {
     }
     /// The same with a microversion: its second number.
     pub fn call(&mut self, method: Method, target: &str, service: &str, minor: &str, body: &Value) -> Answer {
-        let (token, major) = (self.admin.clone(), if service == "compute" { 2 } else { 1 });
+        let token = self.admin.clone();
+        let major = if service == "compute" { 2 } else { 1 };
         let number = self.send(method, target, &token, &format!("{service} {major}.{minor}"), body);
         self.answers.remove(&number).unwrap_or_else(|| panic!("no answer to {target}"))
     }
@@ -537,7 +539,8 @@ impl World {
             Job::Image(
                 image::ImageJob::Disk { .. } | image::ImageJob::Copy { .. } | image::ImageJob::Empty { .. },
             ) => {
-                let (checksum, sha512) = ("0".repeat(32), "0".repeat(128));
+                let checksum = "0".repeat(32);
+                let sha512 = "0".repeat(128);
                 return JobOutcome::Stored(image::Content {
                     size: 1 << 30,
                     virtual_size: 1 << 30,
@@ -658,7 +661,8 @@ impl World {
 
     /// The messages between this agent and others.
     fn exchange(&mut self, n: usize, agent: &mut Agent) {
-        let (now, process) = (self.now, (n, self.hosts[n].starts));
+        let now = self.now;
+        let process = (n, self.hosts[n].starts);
         for delivery in self.peers.deliver(now, process) {
             let mut parts = self.hosts[n].desired.servers.iter().filter_map(|s| s.migration.as_ref());
             match delivery {
@@ -679,8 +683,8 @@ impl World {
     }
 
     fn send_report(&mut self, n: usize, report: &Value) -> u64 {
-        let (path, secret) =
-            (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
+        let path = format!("/compute/agents/{}/told", self.hosts[n].name);
+        let secret = self.hosts[n].secret.clone();
         self.send(Method::Post, &path, &secret, "", report)
     }
 
@@ -736,7 +740,8 @@ impl World {
                     ),
                     None => (Method::Get, format!("state?version={}", h.desired.version), Value::Null),
                 };
-                let (path, secret) = (format!("/compute/agents/{}/{path}", h.name), h.secret.clone());
+                let path = format!("/compute/agents/{}/{path}", h.name);
+                let secret = h.secret.clone();
                 self.send(method, &path, &secret, "", &body)
             }
         };

@@ -63,7 +63,8 @@ struct Party {
 impl Party {
     /// Runs a task, at most until the migration has been over for [`GRACE`].
     fn spawn(&self, what: &'static str, task: impl Future<Output = anyhow::Result<()>> + 'static) {
-        let (mut is_over, server) = (self.is_over.subscribe(), self.server);
+        let mut is_over = self.is_over.subscribe();
+        let server = self.server;
         spawn_local(async move {
             let end = async {
                 drop(is_over.wait_for(|is| *is).await);
@@ -172,7 +173,8 @@ impl Peers {
 
     /// Sends a request to the target. A [`PeerEvent::Response`] always follows.
     pub fn request(&self, ticket: Ticket, migration: Migration, request: PeerRequest) {
-        let (party, events) = (self.0.parties.borrow().get(&migration.id).cloned(), self.0.events.clone());
+        let party = self.0.parties.borrow().get(&migration.id).cloned();
+        let events = self.0.events.clone();
         spawn_local(async move {
             let response = source::request(party.as_deref(), &migration, request).await;
             let response = response.map_err(|e| format!("the agent at {}: {e:#}", migration.peer.address));

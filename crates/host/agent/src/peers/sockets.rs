@@ -46,7 +46,8 @@ impl Sockets {
 
     /// The path at which the QEMU of this domain can listen.
     pub fn incoming(&self, domain: &str) -> io::Result<String> {
-        let ((folder, name), qemu) = (self.incoming_name(domain), fs::metadata(&self.qemu_home)?);
+        let (folder, name) = self.incoming_name(domain);
+        let qemu = fs::metadata(&self.qemu_home)?;
         lchown(self.folder(&folder)?, Some(qemu.uid()), Some(qemu.gid()))?;
         Ok(self.libvirt_run.join(folder).join(name).display().to_string())
     }

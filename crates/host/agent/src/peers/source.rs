@@ -50,7 +50,8 @@ pub async fn request(
 
 /// The guest's connections and console.
 async fn export(shared: &Shared, party: &Party) -> anyhow::Result<Vec<Message>> {
-    let (tag, taps) = (shared.tag.clone(), party.taps.clone());
+    let tag = shared.tag.clone();
+    let taps = party.taps.clone();
     let connections = spawn_blocking(move || hostnet::connections::export(&tag, &taps)).await??;
     let chunks = connections.chunks(CONNECTIONS_MAX).map(|chunk| Message::Connections(chunk.to_vec()));
     Ok(chunks.chain([Message::Console(host::console(&shared.folder, party.server)?)]).collect())

@@ -38,7 +38,8 @@ pub fn listen(shared: Rc<Shared>, address: IpAddr) -> anyhow::Result<(Endpoint, 
 }
 
 async fn accept(shared: Rc<Shared>, listener: TcpListener, ca: Identity) {
-    let (acceptor, strangers) = (Acceptor::default(), Arc::new(Semaphore::new(STRANGERS_MAX)));
+    let acceptor = Acceptor::default();
+    let strangers = Arc::new(Semaphore::new(STRANGERS_MAX));
     let mut renew_at = Instant::now();
     while let Ok(permit) = strangers.clone().acquire_owned().await {
         let Ok((tcp, from)) = listener.accept().await else {
@@ -105,7 +106,8 @@ async fn serve(shared: Rc<Shared>, party: Rc<Party>, mut wire: Wire) -> anyhow::
                 continue;
             }
             Message::Connections(all) => {
-                let (tag, taps) = (shared.tag.clone(), party.taps.clone());
+                let tag = shared.tag.clone();
+                let taps = party.taps.clone();
                 let added = spawn_blocking(move || hostnet::connections::import(&tag, &taps, &all));
                 added.await?.map_err(anyhow::Error::from)
             }

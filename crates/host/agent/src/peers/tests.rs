@@ -33,7 +33,8 @@ impl Host {
             Some(target) => (Role::Source, target.peers.listen([127, 0, 0, 1].into()).unwrap()),
             None => (Role::Target, Endpoint::default()),
         };
-        let (id, secret) = ("m".into(), "secret".into());
+        let id = "m".into();
+        let secret = "secret".into();
         let migration = Migration { id, role, phase: Phase::Running, peer, secret, force_complete: false };
         let server = json!({
             "id": SERVER.to_string(), "number": 1, "wish": 1, "power": "running", "start": 1, "started": 1,

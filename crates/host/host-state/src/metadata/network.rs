@@ -5,7 +5,9 @@ use core::net::{Ipv4Addr, Ipv6Addr};
 use serde_json::{Value, json};
 
 pub fn network_data(server: &Server) -> Value {
-    let (mut links, mut networks, mut services) = (Vec::new(), Vec::new(), Vec::new());
+    let mut links = Vec::new();
+    let mut networks = Vec::new();
+    let mut services = Vec::new();
     for port in server.ports.iter().filter(|p| !p.leaves) {
         links.push(json!({
             "id": link_id(port), "vif_id": port.id, "type": "bridge", "mtu": port.mtu,

@@ -8,20 +8,24 @@ use std::collections::BTreeMap;
 
 /// Asks for all counters of the table.
 pub fn list_request() -> Vec<u8> {
-    let (get_objects, dump, inet) = (10 << 8 | 19, 0x300, 1);
+    let get_objects = 10 << 8 | 19;
+    let dump = 0x300;
+    let inet = 1;
     netlink::request(get_objects, dump, inet, &[(1, format!("{TABLE}\0").as_bytes())])
 }
 
 /// Deletes the flows that have this mark.
 pub fn delete_request(mark: u32) -> Vec<u8> {
-    let (delete, acknowledge) = (1 << 8 | 2, 4);
+    let delete = 1 << 8 | 2;
+    let acknowledge = 4;
     netlink::request(delete, acknowledge, 0, &[(8, &mark.to_be_bytes()), (21, &[0xff; 4])])
 }
 
 fn counter(message: Message<'_>, stats: &mut BTreeMap<String, Stats>) -> Option<()> {
     let name = message.name(2)?;
     let (index, id) = COUNTERS.iter().enumerate().find_map(|(n, c)| Some((n, name.strip_prefix(c)?)))?;
-    let (bytes, packets) = (1, 2);
+    let bytes = 1;
+    let packets = 2;
     let wanted = if index == 0 { packets } else { bytes };
     let (_, value) = netlink::attributes(message.get(4)?).find(|(kind, _)| *kind == wanted)?;
     let value = u64::from_be_bytes(value.try_into().ok()?);

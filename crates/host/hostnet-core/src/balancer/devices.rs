@@ -45,7 +45,8 @@ pub fn outer(netns: &str, links: &[Link], present: &[String]) -> String {
     let mut t = String::new();
     for Link { interface, outer, inner, bridge, mtu } in links {
         if !present.contains(inner) {
-            let (own, mac) = (names::host_mac(outer), &interface.endpoint.mac);
+            let own = names::host_mac(outer);
+            let mac = &interface.endpoint.mac;
             let peer = format!("peer name {inner} address {mac} netns {netns}");
             let _ = writeln!(t, "link add name {outer} address {own} type veth {peer}");
             let _ = writeln!(t, "link set dev {outer} addrgenmode none");

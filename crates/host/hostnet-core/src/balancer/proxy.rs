@@ -37,7 +37,8 @@ pub fn draining_count(sizes: impl IntoIterator<Item = u64>) -> usize {
 }
 
 fn backend(t: &mut String, balancer: &Balancer, of: &Item<Listener>, item: &Item<Pool>) {
-    let (listener, pool) = (&of.settings, &item.settings);
+    let listener = &of.settings;
+    let pool = &item.settings;
     let mode = if listener.protocol == Protocol::Http || pool.has_cookie() { "http" } else { "tcp" };
     let balance = match pool.algorithm {
         Algorithm::RoundRobin => "roundrobin",
@@ -48,7 +49,8 @@ fn backend(t: &mut String, balancer: &Balancer, of: &Item<Listener>, item: &Item
         }
     };
     let _ = writeln!(t, "backend {}:{}\nmode {mode}\nbalance {balance}", of.id, item.id);
-    let (connect, data) = (listener.timeouts.member_connect, listener.timeouts.member_data);
+    let connect = listener.timeouts.member_connect;
+    let data = listener.timeouts.member_data;
     let _ = writeln!(t, "timeout connect {connect}\ntimeout server {data}");
     if let Some(persistence) = &pool.persistence {
         // Without an expiry the oldest entries make room when the table is full.

@@ -144,9 +144,13 @@ fn admission(t: &mut String, ip: &str, Item { id, settings: listener, .. }: &Ite
 
 /// The table's declarations.
 pub fn rules(balancer: &Balancer, health: &Health) -> String {
-    let (address, ip) = (balancer.address, family(balancer.address));
-    let (mut t, mut pools) = (String::new(), BTreeMap::new());
-    let (mut admit, mut choose, mut count) = (Vec::new(), Vec::new(), Vec::new());
+    let address = balancer.address;
+    let ip = family(balancer.address);
+    let mut t = String::new();
+    let mut pools = BTreeMap::new();
+    let mut admit = Vec::new();
+    let mut choose = Vec::new();
+    let mut count = Vec::new();
     for item @ Item { id, settings: listener, .. } in &balancer.listeners {
         for counter in COUNTERS {
             let _ = writeln!(t, "counter {counter}{id} {{\n}}");

@@ -21,7 +21,8 @@ fn balancer(protocol: Protocol, weights: &[u16]) -> Balancer {
         timeouts: Timeouts::default(),
     };
     let member = |(n, weight): (u8, &u16)| {
-        let (address, is_backup) = ([10, 0, 0, n].into(), usize::from(n) == 9 + weights.len());
+        let address = [10, 0, 0, n].into();
+        let is_backup = usize::from(n) == 9 + weights.len();
         let (subnet, monitor_address, monitor_port, spellings) = Default::default();
         item(
             n,
@@ -82,7 +83,8 @@ fn users_text_is_no_configuration() {
     let text = "x\nprogram evil # \"$HOME\" %[env(HOME)] \\";
     let mut b = balancer(Protocol::Http, &[1]);
     b.policies.push(item(3, 1, Policy { position: 1, action: Action::Url(text.into(), 302) }));
-    let (kind, comparison) = (RuleType::Header, Comparison::EqualTo);
+    let kind = RuleType::Header;
+    let comparison = Comparison::EqualTo;
     b.rules.push(item(
         4,
         3,

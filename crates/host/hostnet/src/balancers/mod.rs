@@ -69,7 +69,8 @@ async fn work<T: Send + 'static>(
 
 /// Keeps one balancer as it is desired, and removes it when it is `None`.
 async fn keep(id: String, netns: String, mut desired: watch::Receiver<Option<Desired>>, reporter: Reporter) {
-    let (mut namespace, mut reported) = (Namespace::new(&netns), None::<Report>);
+    let mut namespace = Namespace::new(&netns);
+    let mut reported = None::<Report>;
     let (health, mut health_changes) = watch::channel(Health::new());
     let mut probes = Probes::new(netns, health);
     let mut ticks = interval(INTERVAL);
@@ -78,7 +79,8 @@ async fn keep(id: String, netns: String, mut desired: watch::Receiver<Option<Des
     for round in 0_u64.. {
         let Some(now) = desired.borrow_and_update().clone() else { break };
         probes.retain(&now.balancer);
-        let (health, balancer) = (health_changes.borrow_and_update().clone(), now.balancer.clone());
+        let health = health_changes.borrow_and_update().clone();
+        let balancer = now.balancer.clone();
         let report;
         (namespace, report) = work(namespace, move |namespace| namespace.apply(&now, health)).await;
         match &report.fault {
@@ -131,7 +133,8 @@ impl Balancers {
             drop(task.await);
         }
         if !self.has_swept {
-            let (tag, kept): (_, Vec<_>) = (self.tag.clone(), ids.into_iter().cloned().collect());
+            let tag = self.tag.clone();
+            let kept: Vec<_> = ids.into_iter().cloned().collect();
             let swept = spawn_blocking(move || sweep(&tag, &kept)).await;
             self.has_swept = matches!(swept, Ok(Ok(())));
             if !self.has_swept {
@@ -146,7 +149,8 @@ impl Balancers {
         for balancer in balancers {
             let is_safe =
                 !balancer.interfaces.iter().any(|interface| is_refused(&interface.endpoint.network));
-            let (id, links) = (balancer.id.clone(), links(plan, &balancer).filter(|_| is_safe));
+            let id = balancer.id.clone();
+            let links = links(plan, &balancer).filter(|_| is_safe);
             let index =
                 |l: &Link| *indexes.entry(l.bridge.clone()).or_insert_with(|| devices::index(&l.bridge).ok());
             let bridges = links.iter().flatten().map(index).collect();
@@ -155,8 +159,8 @@ impl Balancers {
                 Some((desired, _)) if *desired.borrow() == new => {}
                 Some((desired, _)) => drop(desired.send_replace(new)),
                 None => {
-                    let (netns, (sender, receiver)) =
-                        (names::balancer_netns(&self.tag, &id), watch::channel(new));
+                    let netns = names::balancer_netns(&self.tag, &id);
+                    let (sender, receiver) = watch::channel(new);
                     let task = spawn_local(keep(id.clone(), netns, receiver, self.reporter.clone()));
                     self.running.insert(id, (sender, task));
                 }

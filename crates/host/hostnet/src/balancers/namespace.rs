@@ -86,7 +86,8 @@ fn netfilter(request: &[u8]) -> io::Result<BTreeMap<String, Stats>> {
     let mut socket = Socket::new(Domain::from(libc::AF_NETLINK), Type::RAW, Some(protocol))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
     socket.send(request)?;
-    let (mut stats, mut datagram) = (BTreeMap::new(), vec![0; 1 << 15]);
+    let mut stats = BTreeMap::new();
+    let mut datagram = vec![0; 1 << 15];
     loop {
         let length = socket.read(&mut datagram)?;
         if !counters::read(&datagram[..length], &mut stats) {
@@ -184,7 +185,8 @@ impl Namespace {
     }
 
     fn set_up(&mut self, desired: &Desired, links: &[Link], health: &Health) -> Result<(), Failure> {
-        let (balancer, is_new) = (&desired.balancer, !self.exists());
+        let balancer = &desired.balancer;
+        let is_new = !self.exists();
         if is_new {
             self.known = Known { proxy: Proxy::absent(), ..Known::default() };
             run("ip", &["netns", "add", &self.name], "", false)?;

@@ -125,7 +125,8 @@ impl Proxy {
     fn read_counters(&mut self) {
         match command(proxy::SHOW_FRONTENDS) {
             Ok(answer) => {
-                let ([sums, last], now) = (&mut self.errors, proxy::request_errors(&answer));
+                let [sums, last] = &mut self.errors;
+                let now = proxy::request_errors(&answer);
                 for (id, count) in &now {
                     *sums.entry(id.clone()).or_default() +=
                         count.saturating_sub(last.get(id).copied().unwrap_or(0));

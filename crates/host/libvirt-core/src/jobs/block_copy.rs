@@ -101,7 +101,8 @@ async fn progress(ctx: &JobContext, disk: &Inspected, mirror: &Mirror) -> Result
 
 /// Asks the job to end. It does not wait: libvirt would lock the domain for as long as the target is silent.
 async fn abort(ctx: &JobContext, disk: &Inspected, flags: u32) -> Result<(), Fault> {
-    let (domain, disk) = (disk.domain.clone(), disk.target.clone());
+    let domain = disk.domain.clone();
+    let disk = disk.target.clone();
     match ctx.call(AbortBlockJob { domain, disk, flags: flags | ABORT_ASYNC }).await {
         // It is ending, or has just ended.
         Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) || fault.is(ErrorNumber::INVALID_ARG) => {

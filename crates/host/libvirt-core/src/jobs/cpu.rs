@@ -19,7 +19,8 @@ fn domain_type(accelerated: bool) -> &'static str {
 
 /// The host's domain capabilities, and its own model.
 async fn capabilities(ctx: &JobContext, accelerated: bool) -> Result<(Element, Element), Fault> {
-    let (arch, kind) = (Some(ARCH.to_owned()), Some(domain_type(accelerated).to_owned()));
+    let arch = Some(ARCH.to_owned());
+    let kind = Some(domain_type(accelerated).to_owned());
     let call = DomainCapabilities { emulator: None, arch, machine: None, kind, flags: 0 };
     let capabilities = Element::parse(&ctx.call(call).await?)?;
     let model = xml::host_model(&capabilities);
@@ -30,7 +31,9 @@ async fn capabilities(ctx: &JobContext, accelerated: bool) -> Result<(Element, E
 
 /// The features of a guest's `<cpu>` on this host.
 async fn expand(ctx: &JobContext, domain_type: &str, cpu: &Element) -> Result<BTreeSet<String>, Fault> {
-    let (arch, kind, cpus) = (Some(ARCH.to_owned()), Some(domain_type.to_owned()), vec![cpu.to_xml()]);
+    let arch = Some(ARCH.to_owned());
+    let kind = Some(domain_type.to_owned());
+    let cpus = vec![cpu.to_xml()];
     let call = BaselineCpu { emulator: None, arch, machine: None, kind, cpus, flags: BASELINE_EXPANDED };
     Ok(xml::cpu_features(&Element::parse(&ctx.call(call).await?)?))
 }

@@ -40,7 +40,8 @@ pub(super) async fn step(ctx: &JobContext, uuid: Uuid, step: MigrationStep) -> R
         }
         // `PERSIST_DEST` here would send the source's definition along, with the source's paths.
         MigrationStep::Perform { cookie, socket } => {
-            let (domain, params) = (find(ctx, uuid).await?, vec![uri(&socket)]);
+            let domain = find(ctx, uuid).await?;
+            let params = vec![uri(&socket)];
             let perform = MigratePerform { domain, to: None, params, cookie, flags: FLAGS };
             return ctx.call(perform).await.map(Outcome::Cookie);
         }

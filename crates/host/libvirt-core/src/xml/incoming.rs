@@ -34,7 +34,8 @@ impl Domain {
         }
         running.attributes.retain(|(name, _)| name == "type");
         replace(&mut running, Some(&own), &HOST_PARTS);
-        let (known, own) = (ObservedDomain::of(&own), own.child("devices"));
+        let known = ObservedDomain::of(&own);
+        let own = own.child("devices");
         for devices in running.children.iter_mut().filter(|c| c.name == "devices") {
             replace(devices, own, &HOST_DEVICES);
             for device in &mut devices.children {

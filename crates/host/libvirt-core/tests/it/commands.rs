@@ -121,7 +121,8 @@ fn domain() -> Domain {
 }
 
 fn stage() -> Stage {
-    let (disk, spare) = (disk("vdb", "volumes/b"), disk("vdb", "fast/spare"));
+    let spare = disk("vdb", "fast/spare");
+    let disk = disk("vdb", "volumes/b");
     Stage { domain: domain(), disk, disk_bytes: 1 << 30, spare, secret: secret() }
 }
 
@@ -244,8 +245,8 @@ fn a_guest_whose_pivot_libvirt_has_forgotten_does_not_go_on() {
         (0..=seed).for_each(|_| w.fake.restart_daemon(w.now));
         ends.push((w.wait(ticket).unwrap(), w.fake.machines()[&ID].state));
     }
-    let (forgotten, known) =
-        ((Outcome::Copy(CopyState::Off), State::Off), (Outcome::Copy(CopyState::Pivoted), State::Paused));
+    let forgotten = (Outcome::Copy(CopyState::Off), State::Off);
+    let known = (Outcome::Copy(CopyState::Pivoted), State::Paused);
     assert!(
         ends.contains(&forgotten) && ends.iter().all(|end| *end == forgotten || *end == known),
         "{ends:?}"

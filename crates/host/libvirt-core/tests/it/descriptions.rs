@@ -203,7 +203,8 @@ fn compare(stock: &Element, ours: &Element, path: &str, found: &mut BTreeSet<Str
         stock.children.iter().chain(&ours.children).map(|c| c.name.as_str()).collect();
     for name in names {
         let of = |e: &Element| e.children.iter().filter(|c| c.name == name).cloned().collect::<Vec<_>>();
-        let (theirs, own) = (of(stock), of(ours));
+        let theirs = of(stock);
+        let own = of(ours);
         theirs.iter().zip(&own).for_each(|(a, b)| compare(a, b, &path, found));
         match theirs.len().cmp(&own.len()) {
             std::cmp::Ordering::Less => drop(found.insert(format!("+ {path}/{name}"))),

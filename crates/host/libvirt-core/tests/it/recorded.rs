@@ -37,14 +37,16 @@ fn stocks_calls_and_answers_are_read_and_written_again() {
     let mut count = 0;
     let mut unknown = Vec::new();
     for e in recorded().iter().filter(|e| !e.call.is_empty()) {
-        let (program, procedure) = (number(&e.call, 0), number(&e.call, 2));
+        let program = number(&e.call, 0);
+        let procedure = number(&e.call, 2);
         if number(&e.answer, 5) == 1 {
             let refusal: Refusal =
                 xdr::decode(&e.answer[HEAD..]).unwrap_or_else(|x| panic!("{}: {x}", e.name));
             assert!(!refusal.message.is_empty(), "{}", e.name);
             continue;
         }
-        let (call, answer) = (&e.call[HEAD..], &e.answer[HEAD..]);
+        let call = &e.call[HEAD..];
+        let answer = &e.answer[HEAD..];
         match calls::rewrite(program, procedure, call, answer) {
             Some(again) => assert_eq!(again, Ok((call.to_vec(), answer.to_vec())), "{}", e.name),
             None => unknown.push(e.name),

@@ -90,7 +90,8 @@ impl<'a> Advice<'a> {
 
     /// True if the pool's target is too far from the advice.
     pub fn is_off(&self) -> bool {
-        let (advised, target) = (u64::from(self.pg_num), u64::from(self.pool.pg_num_target));
+        let advised = u64::from(self.pg_num);
+        let target = u64::from(self.pool.pg_num_target);
         (advised > target * THRESHOLD || advised * THRESHOLD < target) && self.capacity_ratio <= 1.0
     }
 
@@ -128,7 +129,8 @@ impl Subtree<'_> {
         let (bulk, others): (Vec<_>, Vec<_>) = self.pools.iter_mut().partition(|a| a.is_bulk());
         others.into_iter().for_each(&mut grant_by_use);
         // A bulk pool gets an even share of the rest, unless it uses more than that.
-        let (mut sharing, mut even) = (bulk.len(), Vec::new());
+        let mut sharing = bulk.len();
+        let mut even = Vec::new();
         for a in bulk {
             if a.capacity_ratio > 1.0 / sharing as f64 {
                 grant_by_use(a);

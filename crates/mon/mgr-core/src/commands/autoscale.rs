@@ -65,7 +65,8 @@ fn status(mgr: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
 }
 
 fn json_of(m: &OsdMap, row: &Row<'_>) -> Value {
-    let (x, p) = (row.advice, row.advice.pool);
+    let x = row.advice;
+    let p = row.advice.pool;
     let raw = x.stored as f64 * x.rate;
     json!({
         "actual_capacity_ratio": raw / row.capacity.max(1) as f64, "actual_raw_used": raw,
@@ -80,7 +81,8 @@ fn json_of(m: &OsdMap, row: &Row<'_>) -> Value {
 }
 
 fn table(m: &OsdMap, rows: &[Row<'_>]) -> String {
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new();
     for (h, al) in [
         ("POOL", l),
@@ -100,7 +102,8 @@ fn table(m: &OsdMap, rows: &[Row<'_>]) -> String {
         t.define(h, al, al);
     }
     for row in rows {
-        let (x, p) = (row.advice, row.advice.pool);
+        let x = row.advice;
+        let p = row.advice.pool;
         let if_set = |on: bool, s: String| if on { s } else { String::new() };
         t.row([
             m.pool_name(x.id).unwrap_or("").to_owned(),

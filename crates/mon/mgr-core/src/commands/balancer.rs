@@ -57,7 +57,8 @@ impl Plan {
         let mut m = cluster.osdmap.clone();
         let before = upmaps::score(&m, pools).0;
         upmaps::optimize(&mut m, &steady, limits(cluster));
-        let (old, new) = (&cluster.osdmap.pg_upmap_items, &m.pg_upmap_items);
+        let old = &cluster.osdmap.pg_upmap_items;
+        let new = &m.pg_upmap_items;
         let changed = new.iter().filter(|(pg, i)| old.get(pg) != Some(i));
         let mut items: BTreeMap<PgId, Vec<(OsdId, OsdId)>> =
             changed.map(|(pg, i)| (*pg, i.clone())).collect();
@@ -138,7 +139,8 @@ fn pools(cluster: &Cluster<'_>) -> Vec<PoolId> {
 }
 /// Pools of a command, and the names (in quotes) that no pool has.
 fn pools_arg(cluster: &Cluster<'_>, a: &CommandRequest) -> (Vec<PoolId>, Vec<String>) {
-    let (mut ids, mut bad) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut bad = Vec::new();
     for n in a.list("pools") {
         match cluster.osdmap.pool_by_name(&n) {
             Some(id) => ids.push(id),
@@ -191,7 +193,8 @@ fn ls(mgr: &Manager, _: &Cluster<'_>, _: &CommandRequest) -> Answer {
 }
 
 fn eval(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
-    let (map, all) = (cluster.osdmap, pools(cluster));
+    let map = cluster.osdmap;
+    let all = pools(cluster);
     let line = |what: &str, score: f64| text(format!("{what} score {score:.6} (lower is better)\n"));
     let Some(option) = a.str("option") else {
         return line("current cluster", upmaps::score(map, &all).0);

@@ -74,10 +74,14 @@ impl Crash {
 fn parse_stamp(t: &str) -> Option<Utime> {
     let (date, time) = t.trim_end_matches('Z').split_once(['T', ' '])?;
     let mut d = date.split('-').map(|x| x.parse::<i64>().ok());
-    let (y, m, day) = (d.next()??, d.next()??, d.next()??);
+    let y = d.next()??;
+    let m = d.next()??;
+    let day = d.next()??;
     let (hms, frac) = time.split_once('.').unwrap_or((time, "0"));
     let mut h = hms.split(':').map(|x| x.parse::<u64>().ok());
-    let (hh, mm, ss) = (h.next()??, h.next()??, h.next()??);
+    let hh = h.next()??;
+    let mm = h.next()??;
+    let ss = h.next()??;
     if !(1970..2100).contains(&y)
         || !(1..=12).contains(&m)
         || !(1..=31).contains(&day)

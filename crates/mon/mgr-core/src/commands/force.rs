@@ -51,7 +51,8 @@ fn pgs_arg(
     cluster: &Cluster<'_>,
     a: &CommandRequest,
 ) -> Result<(BTreeSet<PgId>, String), (Errno, String)> {
-    let (mut pgs, mut text) = (BTreeSet::new(), String::new());
+    let mut pgs = BTreeSet::new();
+    let mut text = String::new();
     if a.prefix.starts_with("osd pool") {
         for n in a.list("who") {
             match cluster.osdmap.pool_by_name(&n) {

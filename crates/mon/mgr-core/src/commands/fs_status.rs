@@ -37,7 +37,8 @@ fn pretty_table(head: &[&str], rows: &[Vec<Cell>]) -> String {
             .unwrap_or(0)
     };
     let centre = |out: &mut String, text: &str, style: &str, width: usize| {
-        let (have, excess) = (text_width(text), width - text_width(text));
+        let have = text_width(text);
+        let excess = width - text_width(text);
         // Of an odd excess the greater half goes behind a text of odd length and before one of even length.
         let left = if excess % 2 == 1 && have % 2 == 0 { excess / 2 + 1 } else { excess / 2 };
         out.push_str(&" ".repeat(left));
@@ -225,7 +226,9 @@ fn plain(mgr: &Manager, cluster: &Cluster<'_>, all: &[&Filesystem], versions: Ve
 }
 
 fn status_json(mgr: &Manager, cluster: &Cluster<'_>, all: &[&Filesystem], versions: Versions) -> Value {
-    let (mut clients, mut mds, mut pools) = (Vec::new(), Vec::new(), Vec::new());
+    let mut clients = Vec::new();
+    let mut mds = Vec::new();
+    let mut pools = Vec::new();
     for f in all {
         clients.push(json!({"clients": clients_of(mgr, f), "fs": f.mds_map.fs_name}));
         mds.extend(daemons_of(f).into_iter().map(|i| row_json(&row(mgr, i))));

@@ -145,7 +145,8 @@ impl Report<'_> {
     }
 
     fn line_json(&self, l: &Line) -> Value {
-        let (n, s) = (&l.node, &l.space);
+        let n = &l.node;
+        let s = &l.space;
         let mut j = node_json(&self.map.crush, n);
         let reweight = if n.id >= 0 { f64::from(self.map.weight_of(OsdId(n.id))) / 65536.0 } else { -1.0 };
         j.insert("reweight".into(), json!(reweight));
@@ -173,7 +174,8 @@ impl Report<'_> {
 
     fn json(&self) -> Value {
         let lines = |l: &[Line]| l.iter().map(|l| self.line_json(l)).collect::<Vec<_>>();
-        let (s, [data, omap, meta]) = (&self.sum, used(&self.sum));
+        let s = &self.sum;
+        let [data, omap, meta] = used(&self.sum);
         json!({
             "nodes": lines(&self.lines), "stray": lines(&self.strays),
             "summary": {
@@ -187,7 +189,8 @@ impl Report<'_> {
     }
 
     fn plain(&self, tree: bool) -> String {
-        let (l, r) = (Align::Left, Align::Right);
+        let l = Align::Left;
+        let r = Align::Right;
         let mut t = TextTable::new();
         for h in ["ID", "CLASS", "WEIGHT", "REWEIGHT", "SIZE", "RAW USE", "DATA", "OMAP", "META", "AVAIL"] {
             t.define(h, l, r);
@@ -214,7 +217,8 @@ impl Report<'_> {
     }
 
     fn cells(&self, l: &Line) -> Vec<String> {
-        let (n, load) = (&l.node, percent(&l.space));
+        let n = &l.node;
+        let load = percent(&l.space);
         let class = self.map.crush.device_class(n.id).unwrap_or("").to_owned();
         let osd = n.id >= 0;
         let reweight = if osd { weightf(to_f32(self.map.weight_of(OsdId(n.id)))) } else { "-".into() };

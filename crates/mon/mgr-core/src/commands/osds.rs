@@ -37,7 +37,8 @@ fn perf(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
         return text(compact(&v) + "\n");
     }
     render(a, &v, || {
-        let (l, r) = (Align::Left, Align::Right);
+        let l = Align::Left;
+        let r = Align::Right;
         let mut t = TextTable::new().column("osd", l, r).column("commit_latency(ms)", l, r).column(
             "apply_latency(ms)",
             l,
@@ -69,7 +70,8 @@ fn short(bytes: u64) -> String {
 fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let m = cluster.osdmap;
     let mut v = Vec::new();
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new();
     for (h, hl, al) in [
         ("ID", l, r),
@@ -144,7 +146,8 @@ fn pool_stats_json(pgmap: &PgMap, m: &OsdMap, id: PoolId) -> Value {
     recovery_json(&pgmap.pool_sum(id), &mut recovery);
     let mut rates = json!({});
     rates_json(&pgmap.pool_rates(id), &mut rates);
-    let (mut of_recovery, mut of_clients) = (Map::new(), Map::new());
+    let mut of_recovery = Map::new();
+    let mut of_clients = Map::new();
     for (k, x) in rates.as_object().into_iter().flatten() {
         let part = if k.starts_with("recovering") { &mut of_recovery } else { &mut of_clients };
         part.insert(k.clone(), x.clone());
@@ -166,7 +169,8 @@ fn blocked_by(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
         return text(compact(&v) + "\n");
     }
     render(a, &v, || {
-        let (l, r) = (Align::Left, Align::Right);
+        let l = Align::Left;
+        let r = Align::Right;
         let mut t = TextTable::new().column("osd", l, r).column("num_blocked", l, r);
         n.iter().for_each(|(o, c)| t.row([o.to_string(), c.to_string()]));
         t.to_string()

@@ -115,7 +115,8 @@ pub(super) fn brief(rows: &[(&PgId, &PgStat)], empty_when_none: bool) -> String 
 
 /// The table of `pg ls`.
 pub(super) fn ls_table(now: Utime, rows: &[(&PgId, &PgStat)]) -> String {
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new().column("PG", l, l);
     for h in [
         "OBJECTS",
@@ -211,7 +212,8 @@ fn sum_row(pgmap: &PgMap, headings: bool) -> String {
 }
 
 fn osd_table(pgmap: &PgMap, rows: bool) -> String {
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new().column("OSD_STAT", l, l);
     for h in ["USED", "AVAIL", "USED_RAW", "TOTAL"] {
         t.define(h, l, r);
@@ -255,7 +257,8 @@ pub(super) fn dump(mgr: &Manager, cluster: &Cluster<'_>, a: &CommandRequest) -> 
         parts.0.push("all".into());
     }
     let outs = format!("dumped {}", parts.0.join(","));
-    let (pgmap, map) = (&mgr.pgmap, cluster.osdmap);
+    let pgmap = &mgr.pgmap;
+    let map = cluster.osdmap;
     let text = match a.format() {
         Format::Plain => plain(pgmap, map, &parts),
         Format::Json => compact(&json_of(pgmap, map, &parts)) + "\n",

@@ -27,7 +27,8 @@ pub(super) const TABLE: &[(&str, Run)] = &[
 
 fn stat(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let m = &mgr.pgmap;
-    let (sum, space) = (m.total(), m.osd_sum());
+    let sum = m.total();
+    let space = m.osd_sum();
     let mut states = m.states_by_count();
     states.reverse();
     let by: Vec<Value> = states.iter().map(|(n, s)| json!({"name": s, "num": n})).collect();

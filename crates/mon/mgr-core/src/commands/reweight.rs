@@ -140,12 +140,14 @@ fn decide(m: &OsdMap, p: &Plan, (average, mut by): Loads) -> Weights {
 
 /// The PGs that a change of the map moves: `OSDMap::summarize_mapping_stats`.
 fn summary(old: &OsdMap, new: &OsdMap, pools: &BTreeSet<PoolId>) -> Option<(Value, String)> {
-    let (mut total, mut moved) = (0u64, 0u64);
+    let mut total = 0u64;
+    let mut moved = 0u64;
     let mut by: BTreeMap<OsdId, (u64, u64)> = BTreeMap::new();
     for (id, p) in old.pools.iter().filter(|(id, _)| pools.is_empty() || pools.contains(id)) {
         for seed in 0..p.pg_num {
             let up = |m: &OsdMap| m.pg_to_up_acting_osds(PgId { pool: *id, seed }).unwrap_or_default().up;
-            let (was, is) = (up(old), up(new));
+            let was = up(old);
+            let is = up(new);
             total += u64::from(p.size);
             was.iter().for_each(|o| by.entry(*o).or_default().0 += 1);
             is.iter().for_each(|o| by.entry(*o).or_default().1 += 1);
@@ -162,7 +164,8 @@ fn summary(old: &OsdMap, new: &OsdMap, pools: &BTreeSet<PoolId>) -> Option<(Valu
     let dev = |f: &dyn Fn(&OsdId) -> u64| {
         (live.iter().map(|o| (f(o) as f32 - avg).powi(2)).sum::<f32>() / n).sqrt()
     };
-    let (base, next) = (dev(&|o| of(o).0), dev(&|o| of(o).1));
+    let base = dev(&|o| of(o).0);
+    let next = dev(&|o| of(o).1);
     let edev = (f64::from(avg) * (1.0 - 1.0 / f64::from(n))).sqrt() as f32;
     let min = live.iter().min_by_key(|o| (of(o).0, o.0))?;
     let max = live.iter().min_by_key(|o| (u64::MAX - of(o).0, o.0))?;
@@ -246,7 +249,8 @@ fn planned(
         text(t)?
     } else {
         let one = |(o, was, is): &(OsdId, u32, u32)| {
-            let (was, is) = (unit(*was), unit(*is));
+            let was = unit(*was);
+            let is = unit(*is);
             json!({"osd": o.0, "weight": was, "new_weight": is})
         };
         let v = json!({

@@ -91,7 +91,8 @@ fn scrub_osds(
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
     require_scrubs(cluster, ids.iter().copied())?;
-    let (mut sent, mut not) = (Vec::new(), Vec::new());
+    let mut sent = Vec::new();
+    let mut not = Vec::new();
     for o in ids {
         let pgs = mgr.pgmap.pgs.iter().filter(|(_, s)| s.acting_primary == o).map(|(p, _)| *p).collect();
         let was_sent = cluster.osdmap.is_up(o) && send(mgr, cluster, out, o, pgs, action(a));

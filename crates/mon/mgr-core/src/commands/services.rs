@@ -23,7 +23,8 @@ fn status(mgr: &Manager, _: &Cluster<'_>, a: &CommandRequest) -> Answer {
     let mut out: Map<String, Value> = Map::new();
     for ((service, id), h) in mgr.services.heard() {
         let s = out.entry(service.clone()).or_insert_with(|| json!({}));
-        let (since, last) = (h.status_stamp.to_string(), h.last_beacon.to_string());
+        let since = h.status_stamp.to_string();
+        let last = h.last_beacon.to_string();
         s[id] = json!({"status_stamp": since, "last_beacon": last, "status": h.status});
     }
     as_json(a, &Value::Object(out))

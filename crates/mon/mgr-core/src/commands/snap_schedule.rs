@@ -60,7 +60,8 @@ fn start(a: &CommandRequest) -> Result<Option<i64>, Refusal> {
 
 /// Tells the schedules that the command names.
 fn named(a: &CommandRequest) -> Result<impl Fn(&Repeat) -> bool, Refusal> {
-    let (text, start) = (a.str("repeat"), start(a)?);
+    let text = a.str("repeat");
+    let start = start(a)?;
     Ok(move |repeat: &Repeat| {
         text.as_ref().is_none_or(|t| *t == repeat.text) && start.is_none_or(|s| s == repeat.start)
     })
@@ -83,7 +84,8 @@ fn rules_json(keep: Retention) -> Map<String, Value> {
 }
 
 fn status(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
-    let (entry, state) = (entry(c, a)?, c.stored::<State>(keys::STATE).unwrap_or_default());
+    let entry = entry(c, a)?;
+    let state = c.stored::<State>(keys::STATE).unwrap_or_default();
     let time = |time: i64| schedule::timestamp(time).strftime("%FT%T").to_string();
     let report = |repeat: &Repeat| {
         let runs = state.runs.get(&entry.schedule_name(repeat));
@@ -134,7 +136,9 @@ fn list(_: &Manager, c: &Cluster<'_>, a: &CommandRequest) -> Answer {
 }
 
 fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
-    let (mut entry, text, now) = (entry(c, a)?, need(a, "snap_schedule")?, i64::from(c.now.sec));
+    let mut entry = entry(c, a)?;
+    let text = need(a, "snap_schedule")?;
+    let now = i64::from(c.now.sec);
     if c.fsmap.fs_by_name(&entry.fs).is_none() {
         return fail(Errno::EINVAL, format!("no such filesystem: {}", entry.fs));
     }
@@ -154,7 +158,8 @@ fn add(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRe
 }
 
 fn remove(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
-    let (mut entry, is_named) = (existing(c, a)?, named(a)?);
+    let mut entry = existing(c, a)?;
+    let is_named = named(a)?;
     if !entry.repeats.iter().any(&is_named) {
         return fail(Errno::ENOENT, format!("No schedule found for {}", a.text("repeat")));
     }
@@ -163,7 +168,9 @@ fn remove(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &Comman
 }
 
 fn activate(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
-    let (mut entry, is_named, is_active) = (existing(c, a)?, named(a)?, a.prefix.ends_with(" activate"));
+    let mut entry = existing(c, a)?;
+    let is_named = named(a)?;
+    let is_active = a.prefix.ends_with(" activate");
     entry
         .repeats
         .iter_mut()
@@ -174,7 +181,8 @@ fn activate(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &Comm
 
 /// Takes `h 24`, or `24h4w`.
 fn retention(_: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEffects, a: &CommandRequest) -> Answer {
-    let (mut entry, adds) = (existing(c, a)?, a.prefix.ends_with("add"));
+    let mut entry = existing(c, a)?;
+    let adds = a.prefix.ends_with("add");
     let spec = format!("{}{}", a.text("retention_count"), need(a, "retention_spec_or_period")?);
     for rule in spec.split_inclusive(|c: char| !c.is_ascii_digit()) {
         let parsed = RULES

@@ -15,7 +15,8 @@ pub(super) fn checks(c: &Cluster<'_>, out: &mut HealthCheckMap) {
     if !has_records || c.options.get(MONITORING).is_some_and(|on| on == "false") {
         return;
     }
-    let (mut failing, mut worn) = (Vec::new(), Vec::new());
+    let mut failing = Vec::new();
+    let mut worn = Vec::new();
     for (id, mut users) in devices(c) {
         // The operator has dealt with the disk of a destroyed OSD.
         users.retain(|(osd, ..)| c.osdmap.state_of(*osd) & state::DESTROYED == 0);

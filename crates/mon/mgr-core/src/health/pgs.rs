@@ -163,7 +163,8 @@ impl UnhealthyPgs {
 
     fn report(self, sum: &ObjectStatSum, out: &mut HealthCheckMap) {
         let UnhealthyPgs { unavailable, degraded, damaged, too_full } = self;
-        let (warn, err) = (HealthStatus::Warn, HealthStatus::Err);
+        let warn = HealthStatus::Warn;
+        let err = HealthStatus::Err;
         if unavailable.total() > 0 {
             let text = format!("Reduced data availability: {}", unavailable.summary());
             out.add("PG_AVAILABILITY", warn, text, unavailable.total(), unavailable.detail);
@@ -171,7 +172,8 @@ impl UnhealthyPgs {
         let mut parts = Vec::new();
         if sum.num_objects_degraded > 0 {
             let percent = sum.num_objects_degraded as f64 * 100.0 / sum.num_object_copies.max(1) as f64;
-            let (n, of) = (sum.num_objects_degraded, sum.num_object_copies);
+            let n = sum.num_objects_degraded;
+            let of = sum.num_object_copies;
             parts.push(format!("{n}/{of} objects degraded ({percent:.3}%)"));
         }
         if degraded.total() > 0 {
@@ -217,7 +219,8 @@ pub fn checks(pgmap: &PgMap, now: Utime, listening: Duration, stuck: Duration, o
 /// Checks of the sums over all PGs.
 fn objects(sum: &ObjectStatSum, out: &mut HealthCheckMap) {
     if sum.num_objects_unfound > 0 && sum.num_objects > 0 {
-        let (n, of) = (sum.num_objects_unfound, sum.num_objects);
+        let n = sum.num_objects_unfound;
+        let of = sum.num_objects;
         let text = format!("{n}/{of} objects unfound ({:.3}%)", n as f64 * 100.0 / of as f64);
         out.add("OBJECT_UNFOUND", HealthStatus::Warn, text, n as usize, Vec::new());
     }

@@ -48,12 +48,14 @@ pub(super) fn checks(mgr: &Manager, c: &Cluster<'_>, out: &mut HealthCheckMap) {
 }
 
 fn late(mgr: &Manager, c: &Cluster<'_>, deadline: &Deadline, out: &mut HealthCheckMap) {
-    let (ratio, interval) = (c.settings.num(deadline.ratio), c.settings.num(deadline.interval));
+    let ratio = c.settings.num(deadline.ratio);
+    let interval = c.settings.num(deadline.interval);
     if ratio <= 0.0 {
         return;
     }
     let ours_count = mgr.scrubs_since.is_some_and(|since| c.now.since(since) >= FIRST_REPORTS);
-    let (mut count, mut detail) = (0, Vec::new());
+    let mut count = 0;
+    let mut detail = Vec::new();
     for (id, pool) in c.osdmap.pools.iter() {
         let interval = match pool.opts.0.get(&deadline.pool_interval) {
             Some(PoolOpt::Double(own)) if *own > 0.0 => *own,
@@ -96,7 +98,8 @@ fn large_omaps(mgr: &Manager, c: &Cluster<'_>, out: &mut HealthCheckMap) {
         let counts = mgr.pgmap.pool_pgs(pool).map(|(_, stat)| stat.stats.sum.num_large_omap_objects);
         counts.fold(0, i64::saturating_add)
     };
-    let (mut total, mut detail) = (0i64, Vec::new());
+    let mut total = 0i64;
+    let mut detail = Vec::new();
     for (pool, name) in c.osdmap.pool_names.iter() {
         let count = count_in(*pool);
         if count > 0 {

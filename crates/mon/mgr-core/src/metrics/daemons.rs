@@ -31,7 +31,8 @@ fn metadata_value<'a>(metadata: Option<&'a Texts>, key: &str) -> &'a str {
 /// Monitors, and the active manager, which is one of them.
 pub fn mons(p: &mut Page, c: &Cluster<'_>) {
     for (rank, name) in c.monmap.ranks.iter().enumerate() {
-        let (daemon, rank) = (format!("mon.{name}"), rank.to_string());
+        let daemon = format!("mon.{name}");
+        let rank = rank.to_string();
         let metadata = c.mon_metadata.get(name);
         let addr = c.monmap.mons.get(name).map(|m| host(&m.public_addrs)).unwrap_or_default();
         let labels = [
@@ -85,7 +86,8 @@ fn osd_metadata(p: &mut Page, c: &Cluster<'_>, o: OsdId, daemon: &str) {
     let m = c.osdmap;
     let metadata = |k: &str| c.osd_meta(o, k);
     let addr = |all: &[AddrVec]| all.get(o.0 as usize).map(host).unwrap_or_default();
-    let (public, cluster) = (addr(&m.client_addrs), addr(&m.cluster_addrs));
+    let public = addr(&m.client_addrs);
+    let cluster = addr(&m.cluster_addrs);
     let labels = [
         ("back_iface", metadata("back_iface")),
         ("ceph_daemon", daemon),
@@ -125,9 +127,11 @@ fn osd_stat(p: &mut Page, s: &OsdStat, d: &[(&str, &str)]) {
 /// File systems and their MDS daemons.
 pub fn mdss(p: &mut Page, c: &Cluster<'_>) {
     for (id, f) in &c.fsmap.filesystems {
-        let (m, id) = (&f.mds_map, id.to_string());
+        let m = &f.mds_map;
+        let id = id.to_string();
         let data: Vec<String> = m.data_pools.iter().map(ToString::to_string).collect();
-        let (data, meta) = (data.join(","), m.metadata_pool.to_string());
+        let data = data.join(",");
+        let meta = m.metadata_pool.to_string();
         let labels = [
             ("data_pools", data.as_str()),
             ("fs_id", id.as_str()),
@@ -137,7 +141,8 @@ pub fn mdss(p: &mut Page, c: &Cluster<'_>) {
         p.untyped("fs_metadata", "FS Metadata", &labels, 1.0);
         for i in m.mds_info.values() {
             let metadata = c.mds_metadata.get(&i.global_id.to_string());
-            let (daemon, rank) = (format!("mds.{}", i.name), i.rank.to_string());
+            let daemon = format!("mds.{}", i.name);
+            let rank = i.rank.to_string();
             let addr = bare(&i.addrs.legacy_or_front());
             let labels = [
                 ("ceph_daemon", daemon.as_str()),

@@ -92,7 +92,8 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
         c("wr", s.num_wr.max(0) as f64);
         c("wr_bytes", s.num_wr_kb.max(0) as f64 * 1024.0);
         // (Stock calls the label so in this one.)
-        let (own, repaired) = ([("poolid", num.as_str())], s.num_objects_repaired.max(0) as f64);
+        let own = [("poolid", num.as_str())];
+        let repaired = s.num_objects_repaired.max(0) as f64;
         p.counter("pool_objects_repaired", "Number of objects repaired in a pool", &own, repaired);
         let r = pgmap.pool_rates(*id);
         for (n, v) in [

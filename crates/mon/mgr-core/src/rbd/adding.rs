@@ -97,7 +97,8 @@ fn add_found(
     if !in_trash {
         request.check(image.as_ref())?;
     }
-    let (id, message) = (c.new_id(), request.message());
+    let id = c.new_id();
+    let message = request.message();
     let task = mgr.rbd.tasks.add(request.at.clone(), refs, message, id.clone(), request.token);
     let value = Some(python(&task.json()));
     let job = Job::Keep { at: request.at, object: TASKS, key: task.key(), value };

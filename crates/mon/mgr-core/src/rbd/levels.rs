@@ -38,7 +38,8 @@ pub(super) fn run(
     out: &mut ManagerEffects,
     mut a: DeferredCommand,
 ) -> Later {
-    let (s, kind) = (&mut mgr.rbd, KINDS[usize::from(a.request.prefix.starts_with("rbd mirror "))]);
+    let s = &mut mgr.rbd;
+    let kind = KINDS[usize::from(a.request.prefix.starts_with("rbd mirror "))];
     // (A command may set the option and the next one come before that is committed.)
     s.follow_option(c);
     let new = Cell::new(None);
@@ -178,7 +179,8 @@ impl Support {
         }
         let json = |(time, member): (String, &Level)| {
             let PoolNamespace { pool, namespace } = member.pool_namespace()?;
-            let (id, name) = (pool.0.to_string(), c.osdmap.pool_name(pool).unwrap_or_default());
+            let id = pool.0.to_string();
+            let name = c.osdmap.pool_name(pool).unwrap_or_default();
             Some(json!({"schedule_time": time, "pool_id": id, "pool_name": name, "namespace": namespace}))
         };
         json!({"scheduled": Vec::from_iter(self.purges.turns(level).into_iter().filter_map(json))})

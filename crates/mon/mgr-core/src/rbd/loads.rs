@@ -226,7 +226,8 @@ impl Loads {
             images.extend(a.images.iter().map(|(k, i)| (i.rate(sort_by), k, i)));
         }
         images.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let (mut pools, mut shown) = (Vec::<String>::new(), Vec::new());
+        let mut pools = Vec::<String>::new();
+        let mut shown = Vec::new();
         for (_, key, image) in images.into_iter().take(SHOWN_MAX) {
             let pool_namespace = &key.0;
             let pool =
@@ -289,7 +290,9 @@ mod tests {
     fn rates_come_from_steps_and_sums_from_all() {
         let mut w = World::new(1, 1);
         w.for_images();
-        let (mut l, all, mut now) = (Loads::default(), None, Utime::from_secs(1000));
+        let mut l = Loads::default();
+        let all = None;
+        let mut now = Utime::from_secs(1000);
         assert!(l.add_query(&all, now) && !l.add_query(&all, now));
         assert_eq!(l.queries().values().next().unwrap().len(), 6);
         let pool_namespace = PoolNamespace { pool: POOL, namespace: "ns".into() };
@@ -318,7 +321,8 @@ mod tests {
 
     #[test]
     fn answers_to_nobody_and_broken_ones_are_left_out() {
-        let (mut l, all) = (Loads::default(), None);
+        let mut l = Loads::default();
+        let all = None;
         l.take(&report(&all, "1", "ab", [1; 6]));
         l.add_query(&all, Utime::from_secs(1));
         l.take(&report(&all, "x", "ab", [1; 6]));

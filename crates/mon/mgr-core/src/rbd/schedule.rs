@@ -110,7 +110,8 @@ fn offset(zone: &str) -> Option<(u64, String)> {
         return None;
     }
     let number = |t: &str| if t.is_empty() { Some(0) } else { t.parse::<u64>().ok() };
-    let (hours, minutes) = (number(&digits[..2])?, number(&digits[2..])?);
+    let hours = number(&digits[..2])?;
+    let minutes = number(&digits[2..])?;
     let all = Some(hours * 60 + minutes).filter(|m| *m < DAY && minutes < 60)?;
     let from_utc = if sign == "-" { (DAY - all) % DAY } else { all };
     Some((from_utc, format!("{sign}{hours:02}:{minutes:02}")))
@@ -166,7 +167,8 @@ impl Schedule {
     /// The next run behind `now`, both in seconds since 1970.
     pub fn next_run(&self, now: u64) -> Option<u64> {
         let next = |(every, start): &(u64, Option<Start>)| {
-            let (every, start) = (every * 60, start.as_ref().map_or(0, |s| s.minutes * 60));
+            let every = every * 60;
+            let start = start.as_ref().map_or(0, |s| s.minutes * 60);
             start + (now.saturating_sub(start) / every + 1) * every
         };
         self.items.iter().map(next).min()

@@ -37,7 +37,8 @@ impl TaskRequest {
 
     /// Says why there can be no such task.
     pub fn check(&self, found: Option<&ImageInfo>) -> Result<(), Failure> {
-        let (spec, action) = (&self.spec, self.action);
+        let spec = &self.spec;
+        let action = self.action;
         if matches!(action, Action::MigrationExecute | Action::MigrationCommit | Action::MigrationAbort) {
             return Err(match found.is_some_and(|i| i.migrates) {
                 true => {

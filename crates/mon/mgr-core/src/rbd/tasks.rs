@@ -282,8 +282,11 @@ mod tests {
 
     #[test]
     fn one_task_runs_at_a_time_in_each_pool_and_failures_let_others_pass() {
-        let (mut t, now) = (Tasks::default(), Utime::from_secs(1000));
-        let (a, b, c) = (add(&mut t, ONE, "a"), add(&mut t, ONE, "b"), add(&mut t, PoolId(2), "c"));
+        let mut t = Tasks::default();
+        let now = Utime::from_secs(1000);
+        let a = add(&mut t, ONE, "a");
+        let b = add(&mut t, ONE, "b");
+        let c = add(&mut t, PoolId(2), "c");
         assert_eq!(t.due(now), [a.clone(), c.clone()]);
         t.get(&a).unwrap().state = State::Runs(JobId(1), 0.0);
         assert_eq!(t.due(now), std::slice::from_ref(&c));

@@ -123,7 +123,9 @@ mod tests {
 
     #[test]
     fn each_member_follows_the_nearest_schedule() {
-        let (mut p, now, idle) = (Timetable::default(), Utime::from_secs(1_797_942_470), BTreeSet::new());
+        let mut p = Timetable::default();
+        let now = Utime::from_secs(1_797_942_470);
+        let idle = BTreeSet::new();
         let members: BTreeSet<Level> = ["1/", "1/a", "1/b", "1/b/i"].map(level).into();
         for (key, interval) in [("1", "1h"), ("1/a", "1m"), ("1/b/i", "10m")] {
             p.set(level(key), every(interval), now);
@@ -147,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_list_has_the_levels_below_and_the_one_that_is_followed() {
-        let (mut p, now) = (Timetable::default(), Utime::from_secs(1000));
+        let mut p = Timetable::default();
+        let now = Utime::from_secs(1000);
         for key in ["", "1", "1/", "1/ns"] {
             p.set(level(key), every("1d"), now);
         }

@@ -33,7 +33,8 @@ pub(super) fn begin_due(mgr: &mut Manager, c: &Cluster<'_>, out: &mut ManagerEff
             end(mgr, c, &id, None);
             continue;
         }
-        let (name, image) = (task.refs.name.clone(), task.refs.id.clone());
+        let name = task.refs.name.clone();
+        let image = task.refs.id.clone();
         let job = Job::Work {
             at: task.at.clone(),
             action: task.refs.action,

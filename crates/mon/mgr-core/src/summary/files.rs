@@ -133,7 +133,11 @@ pub fn volumes_line(m: &FsMap) -> String {
     if m.filesystems.is_empty() {
         return String::new();
     }
-    let (mut healthy, mut recovering, mut failed, mut stopped, mut damaged) = (0, 0, 0, 0, 0);
+    let mut healthy = 0;
+    let mut recovering = 0;
+    let mut failed = 0;
+    let mut stopped = 0;
+    let mut damaged = 0;
     for f in m.filesystems.values() {
         let m = &f.mds_map;
         damaged += usize::from(!m.damaged.is_empty());

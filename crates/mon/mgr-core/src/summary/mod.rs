@@ -110,7 +110,8 @@ pub fn pg_bars(pgmap: &PgMap) -> String {
 
 /// The `pgmap` object of the status.
 pub fn pgmap_json(m: &PgMap, map: &OsdMap) -> Value {
-    let (sum, space) = (m.total(), m.osd_sum());
+    let sum = m.total();
+    let space = m.osd_sum();
     let states: Vec<Value> =
         m.states_by_count().into_iter().map(|(n, s)| json!({"state_name": s, "count": n})).collect();
     let mut v = json!({

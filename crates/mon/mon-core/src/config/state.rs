@@ -63,7 +63,8 @@ pub struct State {
 impl State {
     /// From the store.
     pub fn load(stored: &mut Stored) -> State {
-        let (values, history) = (Table::take("config/", stored), Table::take("config-history/", stored));
+        let values = Table::take("config/", stored);
+        let history = Table::take("config-history/", stored);
         let mut state = State { values, history, of_manager: BTreeMap::new() };
         state.of_manager = state.values_for("mgr", &ConfigLocation::default());
         state
@@ -231,7 +232,9 @@ mod tests {
         }
         let at = |kind: &str, name: &str| crush::Location::from([(kind.to_owned(), name.to_owned())]);
         let id = |c: &CrushMap, name: &str| c.item_id(name).unwrap();
-        let (r1, h1, h2) = (id(&crush, "r1"), id(&crush, "h1"), id(&crush, "h2"));
+        let r1 = id(&crush, "r1");
+        let h1 = id(&crush, "h1");
+        let h2 = id(&crush, "h2");
         crush.move_bucket(r1, &at("root", "default")).unwrap();
         crush.move_bucket(h1, &at("rack", "r1")).unwrap();
         crush.move_bucket(h2, &at("root", "default")).unwrap();

@@ -106,7 +106,9 @@ fn is_about_keys(cmd: &[String]) -> bool {
 /// The refusal that takes the place of an answer, if that kind of answer can refuse.
 pub(crate) fn refused_instead(answer: &Message, e: Errno, text: &str) -> Option<Message> {
     let f = denc::Features(types::features::SUPPORTED);
-    let (r, rs, data) = (e.negated(), text.to_owned(), Bytes::new());
+    let r = e.negated();
+    let rs = text.to_owned();
+    let data = Bytes::new();
     let refusal = match answer.header.kind {
         kinds::MON_COMMAND_ACK => {
             let m = answer.decode::<MMonCommandAck>().ok()?;
@@ -189,7 +191,8 @@ impl MonCore {
                     let command = m.cmd.concat();
                     return self.effects.push(MonEffect::Tell { session: id, tid, command });
                 }
-                let (r, rs) = (Errno::EACCES.negated(), "insufficient caps".to_owned());
+                let r = Errno::EACCES.negated();
+                let rs = "insufficient caps".to_owned();
                 return self.reply(id, &MCommandReply { r, rs, data: Bytes::new() }, tid, false);
             }
         }
@@ -209,7 +212,8 @@ impl MonCore {
                 Some(l) => format!("mon.{l} leads: ask there, or through the cluster"),
                 None => "no quorum".to_owned(),
             };
-            let (ret, data) = (Errno::EAGAIN.negated(), Bytes::new());
+            let ret = Errno::EAGAIN.negated();
+            let data = Bytes::new();
             return self.effects.push(MonEffect::LocalReply { token, ret, outs, data });
         }
         if self.proposals.is_in_flight() && writes {
@@ -265,7 +269,9 @@ impl MonCore {
         request: &CommandRequest,
         caller: &Caller,
     ) -> Result<&'static Row, (Errno, String)> {
-        let (v, peer, prefix) = (&self.view, caller.peer.as_ref(), request.prefix.as_str());
+        let v = &self.view;
+        let peer = caller.peer.as_ref();
+        let prefix = request.prefix.as_str();
         let Some(row) = row(prefix).filter(|r| rights::knows(caller.role, caller.channel, r)) else {
             return Err(match (caller.role, caller.channel) {
                 (Role::Mgr, Channel::Service) if !peer.is_some_and(has_rights) => {
@@ -309,7 +315,8 @@ impl MonCore {
             return fail(Errno::EINVAL, format!("'{}' is no command", request.prefix));
         };
         request.json_end = row.json_end;
-        let (v, a) = (&self.view, &request);
+        let v = &self.view;
+        let a = &request;
         let d = &mut self.work.pending(v);
         let answer = match row.run {
             Run::Read(f) => f(v, a),

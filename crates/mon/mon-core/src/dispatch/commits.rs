@@ -52,7 +52,9 @@ impl MonCore {
     /// The quorum's state replaces ours.
     pub(crate) fn installed(&mut self, mut stored: Stored) {
         let newest = self.view.log.newest();
-        let (cfg, env, quorum) = (self.view.cfg.clone(), self.view.env.clone(), self.view.quorum.clone());
+        let cfg = self.view.cfg.clone();
+        let env = self.view.env.clone();
+        let quorum = self.view.quorum.clone();
         match View::load(&mut stored, cfg, env) {
             Ok(mut view) => {
                 view.quorum = quorum;
@@ -84,7 +86,8 @@ impl MonCore {
 
     fn write_line(&mut self, channel: &str, prio: LogPrio, msg: String) {
         self.log_seq += 1;
-        let (name, rank) = (self.view.cfg.name.clone(), self.view.rank());
+        let name = self.view.cfg.name.clone();
+        let rank = self.view.rank();
         let entry = LogEntry {
             name: AuthName::new(EntityType::MON, name.clone()),
             rank: EntityName::mon(rank as i64),
@@ -166,7 +169,8 @@ impl MonCore {
             }
             Err(MonEvent::LocalCommand { token, .. }) => {
                 let outs = "too much waits here already".to_owned();
-                let (ret, data) = (Errno::EAGAIN.negated(), Bytes::new());
+                let ret = Errno::EAGAIN.negated();
+                let data = Bytes::new();
                 self.effects.push(MonEffect::LocalReply { token, ret, outs, data });
             }
             // (The monitors' own always find room.)

@@ -13,7 +13,8 @@ const JOIN_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 impl MonCore {
     pub(crate) fn request_global_ids(&mut self) {
-        let (name, incarnation) = (self.view.cfg.name.clone(), self.ids.incarnation());
+        let name = self.view.cfg.name.clone();
+        let incarnation = self.ids.incarnation();
         if self.leads() {
             return self.work.pending(&self.view).auth.reserve_global_ids(&name, incarnation);
         }

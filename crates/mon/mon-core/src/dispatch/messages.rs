@@ -152,7 +152,8 @@ impl MonCore {
                 return self.for_manager(id, msg);
             }
             _ => {
-                let (v, work) = (&self.view, &mut self.work);
+                let v = &self.view;
+                let work = &mut self.work;
                 let Some(s) = self.volatile.sessions.get(&id) else { return Ok(Response::Nothing) };
                 return match kind {
                     kinds::OSD_BOOT
@@ -339,7 +340,8 @@ fn statfs(v: &View, pgs: &PgMap, m: &MStatfs) -> Option<MStatfsReply> {
         Some(pool) => {
             // In bytes of clients: a file system's `df` shows it.
             let s = pgs.pool_sum(pool);
-            let (used, avail) = (s.num_bytes.max(0) as u64, space::pool_free_bytes(pgs, &v.osd.map, pool));
+            let used = s.num_bytes.max(0) as u64;
+            let avail = space::pool_free_bytes(pgs, &v.osd.map, pool);
             (used.saturating_add(avail), used, avail, s.num_objects.max(0) as u64)
         }
         None => {

@@ -50,7 +50,8 @@ impl MonCore {
             let is = |s: u64| s & all_of == all_of && s & none_of == 0;
             by_state.iter().filter(|(s, _)| is(**s)).map(|(_, n)| *n as u64).sum()
         };
-        let (space, sum) = (self.volatile.manager.pgmap.osd_sum(), self.volatile.manager.pgmap.total());
+        let space = self.volatile.manager.pgmap.osd_sum();
+        let sum = self.volatile.manager.pgmap.total();
         let count = |n: i64| u64::try_from(n).unwrap_or(0);
         all.extend([
             ("osd_bytes", "Total capacity of cluster", space.total),

@@ -43,7 +43,8 @@ impl MonCore {
         if c.monmap {
             self.effects.push(MonEffect::MonmapChanged);
         }
-        let (v, maps) = (&self.view, &mut self.published.maps);
+        let v = &self.view;
+        let maps = &mut self.published.maps;
         for (id, s) in &mut self.volatile.sessions {
             let mut out: Vec<Message> = Vec::new();
             if c.level {
@@ -98,7 +99,9 @@ impl MonCore {
             s.subs.insert(what.to_owned(), *item);
             allowed.push(what.to_owned());
         }
-        let (v, maps, keys) = (&self.view, &mut self.published.maps, self.published.keys);
+        let v = &self.view;
+        let maps = &mut self.published.maps;
+        let keys = self.published.keys;
         if let (Some(osd), Some(sub)) = (s.osd_id(), m.what.get("osdmap"))
             && sub.start > u64::from(v.osd.map.epoch.0) + 1
         {

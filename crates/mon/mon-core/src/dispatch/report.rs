@@ -14,10 +14,18 @@ impl MonCore {
             let data = data.ok().and_then(Result::ok).map(|o| o.data).unwrap_or_default();
             serde_json::from_slice(&data).unwrap_or(Value::Null)
         };
-        let (quorum, health, osdmap) = (part("quorum_status"), part("health"), part("osd dump"));
-        let (monmap, mgr, fs, pgs) = (part("mon dump"), part("mgr dump"), part("fs dump"), part("pg dump"));
-        let (osds, crush, mons) = (part("osd metadata"), part("osd crush dump"), part("mon metadata"));
-        let (v, known) = (&self.view, &self.volatile.manager.pgmap);
+        let quorum = part("quorum_status");
+        let health = part("health");
+        let osdmap = part("osd dump");
+        let monmap = part("mon dump");
+        let mgr = part("mgr dump");
+        let fs = part("fs dump");
+        let pgs = part("pg dump");
+        let osds = part("osd metadata");
+        let crush = part("osd crush dump");
+        let mons = part("mon metadata");
+        let v = &self.view;
+        let known = &self.volatile.manager.pgmap;
         let (unknown, active) = known.unknown_and_active();
         let all: [(&str, Value); 25] = [
             ("cluster_fingerprint", v.fsid().to_string().into()),

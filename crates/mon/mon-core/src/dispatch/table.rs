@@ -78,14 +78,17 @@ pub(crate) fn rows() -> &'static [Row] {
         let handlers = handlers();
         let row = |l: &'static str| {
             let mut f = l.split('\t');
-            let (prefix, module, perm) = (f.next()?, f.next()?, f.next()?);
+            let prefix = f.next()?;
+            let module = f.next()?;
+            let perm = f.next()?;
             let flags = f.next()?.parse().ok()?;
             let json_end = match f.next()? {
                 "1" => JsonEnd::Newline,
                 "2" => JsonEnd::Newlines,
                 _ => JsonEnd::Bare,
             };
-            let (sig, run) = (f.next()?, *handlers.get(prefix)?);
+            let sig = f.next()?;
+            let run = *handlers.get(prefix)?;
             Some(Row { prefix, module, perm, flags, json_end, sig, run })
         };
         include_str!("../signatures.tsv").lines().filter_map(row).collect()

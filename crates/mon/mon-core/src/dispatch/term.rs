@@ -52,11 +52,13 @@ impl MonCore {
         self.discard_pending();
         self.begin_anew();
         let v = &self.view;
-        let (name, quorum) = (&v.cfg.name, &v.quorum.quorum);
+        let name = &v.cfg.name;
+        let quorum = &v.quorum.quorum;
         let line = match quorum.len() > 1 || v.monmap().mons.len() > 1 {
             true => {
                 let ranks: Vec<String> = v.quorum_ranks().iter().map(ToString::to_string).collect();
-                let (names, ranks) = (quorum.join(","), ranks.join(","));
+                let names = quorum.join(",");
+                let ranks = ranks.join(",");
                 format!("mon.{name} is new leader, mons {names} in quorum (ranks {ranks})")
             }
             false => format!("mon.{name} is new leader, mons {name} in quorum (ranks {})", v.rank()),
@@ -119,7 +121,8 @@ impl MonCore {
         for a in waiting {
             match a {
                 AfterCommit::Local { token, .. } => {
-                    let (ret, outs) = (Errno::EAGAIN.negated(), "the leader changed: unknown".to_owned());
+                    let ret = Errno::EAGAIN.negated();
+                    let outs = "the leader changed: unknown".to_owned();
                     self.effects.push(MonEffect::LocalReply { token, ret, outs, data: Bytes::new() });
                 }
                 a => self.effects.extend(a.session().map(MonEffect::Close)),
@@ -230,7 +233,8 @@ impl MonCore {
         for a in self.proposals.refused() {
             match a {
                 AfterCommit::Local { token, .. } => {
-                    let (ret, outs) = (Errno::EFBIG.negated(), text.clone());
+                    let ret = Errno::EFBIG.negated();
+                    let outs = text.clone();
                     self.effects.push(MonEffect::LocalReply { token, ret, outs, data: Bytes::new() });
                 }
                 AfterCommit::Answer(id, _, msg) | AfterCommit::Send(id, msg) => {

@@ -139,7 +139,8 @@ impl MonCore {
             self.effects.push(match to {
                 ReplyTo::Mon(id, ..) | ReplyTo::Tell(id, _) | ReplyTo::Mgr(id, _) => MonEffect::Close(id),
                 ReplyTo::Local(token) => {
-                    let (ret, outs) = (Errno::EAGAIN.negated(), "the manager changed: unknown".to_owned());
+                    let ret = Errno::EAGAIN.negated();
+                    let outs = "the manager changed: unknown".to_owned();
                     MonEffect::LocalReply { token, ret, outs, data: Bytes::new() }
                 }
             });

@@ -87,7 +87,8 @@ impl Pending<'_> {
             self.mutes.remove(&code);
         }
         let logged = checks.iter().map(|(code, c)| {
-            let (severity, summary) = (c.severity, c.summary.clone());
+            let severity = c.severity;
+            let summary = c.summary.clone();
             (code.clone(), HealthCheck { severity, summary, detail: Vec::new(), count: c.count })
         });
         let Some(last) = self.logged.replace(HealthCheckMap(logged.collect())) else { return };

@@ -145,7 +145,8 @@ fn plain(v: &View, volatile: &VolatileState, checks: &types::servicemap::HealthC
     for (name, service) in services.iter().filter(|(n, _)| !services::is_own(n)) {
         s.push_str(&format!("    {:<wide$} {}\n", format!("{name}:"), services::summary(service)));
     }
-    let (sum, space) = (volatile.manager.pgmap.total(), volatile.manager.pgmap.osd_sum());
+    let sum = volatile.manager.pgmap.total();
+    let space = volatile.manager.pgmap.osd_sum();
     s.push_str(&format!(
         " \n  data:\n{}    pools:   {} pools, {} pgs\n    objects: {} objects, {}\n    usage:   {} used, {} / {} avail\n",
         files::volumes_line(&v.mds.map),

@@ -252,8 +252,8 @@ impl Pending<'_> {
         if old == b.health {
             return;
         }
-        let (old_kinds, kinds): (BTreeSet<u16>, BTreeSet<u16>) =
-            (old.metrics.iter().map(|m| m.kind).collect(), b.health.metrics.iter().map(|m| m.kind).collect());
+        let old_kinds: BTreeSet<u16> = old.metrics.iter().map(|m| m.kind).collect();
+        let kinds: BTreeSet<u16> = b.health.metrics.iter().map(|m| m.kind).collect();
         for m in b.health.metrics.iter().filter(|m| !old_kinds.contains(&m.kind)) {
             let prio = if m.severity == 0 { LogPrio::ERROR } else { LogPrio::WARN };
             v.clog(prio, format!("MDS health message (mds.{}): {}", info.rank, m.message));

@@ -16,7 +16,8 @@ pub(crate) fn is_ours(what: &str) -> bool {
 
 /// Serves one of these subscriptions: the map, when it is newer than what the session has.
 pub(crate) fn subscribed(v: &View, s: &mut Session, what: &str) -> Option<Message> {
-    let (f, epoch) = (s.features(), v.mds.map.epoch);
+    let f = s.features();
+    let epoch = v.mds.map.epoch;
     match what {
         "fsmap" => {
             let due = s.is_due(what, epoch.0.into());

@@ -69,7 +69,8 @@ impl Pending<'_> {
         if !m.is_resizeable() || !committed {
             return;
         }
-        let (have, want) = (m.in_ranks.len() as i32, m.max_mds);
+        let have = m.in_ranks.len() as i32;
+        let want = m.max_mds;
         let name = m.fs_name.clone();
         if have < want && !m.has_flag(flag::NOT_JOINABLE) {
             let rank = (0..).find(|r| !m.in_ranks.contains(r)).unwrap_or(0);
@@ -81,7 +82,8 @@ impl Pending<'_> {
             promote(self.next(), gid, fscid, rank);
         } else if have > want {
             let Some(i) = m.info_of_rank(have - 1).filter(|i| i.state == state::ACTIVE) else { return };
-            let (gid, who) = (i.global_id, human(i));
+            let gid = i.global_id;
+            let who = human(i);
             v.clog(LogPrio::INFO, format!("stopping {who}"));
             if let Some(i) = self.next().info_mut(gid) {
                 i.state = state::STOPPING;
@@ -164,7 +166,8 @@ impl Pending<'_> {
         if f.mds_map.has_flag(flag::NOT_JOINABLE) {
             return;
         }
-        let (failed, name) = (f.mds_map.failed.clone(), f.mds_map.fs_name.clone());
+        let failed = f.mds_map.failed.clone();
+        let name = f.mds_map.fs_name.clone();
         for rank in failed {
             let Some(gid) = replacement_for(self.peek(), fscid, rank) else { break };
             let who = self.peek().info(gid).map(human).unwrap_or_default();

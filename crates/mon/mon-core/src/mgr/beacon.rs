@@ -162,7 +162,9 @@ impl Pending<'_> {
             }
             None => {
                 v.clog(LogPrio::DEBUG, format!("Standby manager daemon {} started", b.name));
-                let (gid, name, available_modules) = (b.gid, b.name.clone(), b.modules);
+                let gid = b.gid;
+                let name = b.name.clone();
+                let available_modules = b.modules;
                 let s = StandbyInfo { gid, name, available_modules, mgr_features: b.mgr_features };
                 self.next().standbys.insert(gid, s);
                 self.metadata.set(b.name, b.metadata);
@@ -248,7 +250,8 @@ impl Pending<'_> {
     /// The active manager loses the role.
     fn drop_active(&mut self, v: &View, osd: &mut osd::Pending<'_>) {
         let m = self.peek();
-        let (gid, name) = (m.active_gid, m.active_name.clone());
+        let gid = m.active_gid;
+        let name = m.active_name.clone();
         let mut addrs = vec![m.active_addrs.clone()];
         addrs.extend(m.clients.iter().map(|(_, a)| a.clone()));
         let seconds = v.cfg.settings.secs("mon_mgr_blocklist_interval");

@@ -151,7 +151,8 @@ fn support(m: &MgrMap, module: &str) -> (bool, Option<String>) {
 }
 
 fn module_enable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
-    let (module, mgr) = (need(a, "module")?, &mut d.mgr);
+    let module = need(a, "module")?;
+    let mgr = &mut d.mgr;
     if module == prometheus::MODULE && !mgr.peek_external() {
         let is_new = prometheus::enable(v, &mut d.config);
         return done(if is_new { String::new() } else { format!("module '{module}' is already enabled") });
@@ -186,7 +187,8 @@ fn module_enable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &Comm
 }
 
 fn module_disable(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
-    let (module, mgr) = (need(a, "module")?, &mut d.mgr);
+    let module = need(a, "module")?;
+    let mgr = &mut d.mgr;
     if module == prometheus::MODULE && !mgr.peek_external() {
         let is_new = prometheus::disable(v, &mut d.config);
         return done(if is_new { String::new() } else { format!("module '{module}' is already disabled") });

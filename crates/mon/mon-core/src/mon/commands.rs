@@ -137,7 +137,8 @@ fn mon_status(v: &View, volatile: &VolatileState, a: &CommandRequest) -> Answer 
 
 fn mon_stat(v: &View, a: &CommandRequest) -> Answer {
     let m = v.monmap();
-    let (name, ranks) = (leader_name(v), v.quorum_ranks());
+    let name = leader_name(v);
+    let ranks = v.quorum_ranks();
     let rank = m.rank_of(&name).unwrap_or(0);
     let quorum: Vec<Value> = ranks.iter().map(|r| json!({"rank": r, "name": m.ranks.get(*r)})).collect();
     let out = json!({
@@ -436,7 +437,9 @@ fn mon_ok(v: &View, a: &CommandRequest) -> Answer {
         return fail(Errno::EINVAL, "");
     }
     let left: Vec<String> = v.quorum_names().into_iter().filter(|n| !ids.contains(n)).collect();
-    let (enough, left, ids) = (left.len() > v.monmap().mons.len() / 2, left.join(","), ids.join(","));
+    let enough = left.len() > v.monmap().mons.len() / 2;
+    let left = left.join(",");
+    let ids = ids.join(",");
     if enough {
         return text_outs("", format!("quorum should be preserved ({left}) after stopping [{ids}]"));
     }
@@ -509,7 +512,8 @@ fn parse_mon_addrs(text: &str) -> Option<AddrVec> {
 }
 
 fn mon_add(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (name, addr) = (need(a, "name")?, need(a, "addr")?);
+    let name = need(a, "name")?;
+    let addr = need(a, "addr")?;
     let Some(addrs) = parse_mon_addrs(&addr) else {
         return fail(Errno::EINVAL, format!("addr {addr} is no address of a monitor"));
     };
@@ -536,7 +540,8 @@ fn mon_add(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
 }
 
 fn mon_set_addrs(v: &View, mon: &mut mon::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (name, text) = (need(a, "name")?, need(a, "addrs")?);
+    let name = need(a, "name")?;
+    let text = need(a, "addrs")?;
     if !mon.peek().mons.contains_key(&name) {
         return fail(Errno::ENOENT, format!("mon.{name} does not exist"));
     }

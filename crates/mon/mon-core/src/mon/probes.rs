@@ -64,8 +64,10 @@ impl Member {
     }
     /// What makes it slow, in words; nothing when it is not.
     fn slow(&self, now: Utime) -> Option<String> {
-        let (mut answers, mut writes) = (Duration::ZERO, Duration::ZERO);
-        let (mut late, mut long) = (0, 0);
+        let mut answers = Duration::ZERO;
+        let mut writes = Duration::ZERO;
+        let mut late = 0;
+        let mut long = 0;
         for (answer, write) in &self.recent {
             late += usize::from(*answer > SLOW);
             long += usize::from(*write > SLOW);
@@ -312,8 +314,8 @@ impl Probes {
             let text = format!("clock skew detected on {}", off.join(", "));
             b.add("MON_CLOCK_SKEW", HealthStatus::Warn, text, off.len(), detail);
         }
-        let (warn, crit) =
-            (v.cfg.settings.num("mon_data_avail_warn"), v.cfg.settings.num("mon_data_avail_crit"));
+        let warn = v.cfg.settings.num("mon_data_avail_warn");
+        let crit = v.cfg.settings.num("mon_data_avail_crit");
         let big = v.cfg.settings.num("mon_data_size_warn");
         let mut found: BTreeMap<&str, Vec<(String, String)>> = BTreeMap::new();
         for (name, m) in self.probed(v) {

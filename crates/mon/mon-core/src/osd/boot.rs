@@ -26,7 +26,8 @@ impl Pending<'_> {
         osd: OsdId,
         m: MOsdBoot,
     ) -> Response {
-        let (addrs, features) = (s.peer.addrs.clone(), s.peer.features);
+        let addrs = s.peer.addrs.clone();
+        let features = s.peer.features;
         let fsid = v.fsid();
         let map = &v.osd.map;
         if m.superblock.cluster_fsid != fsid || m.superblock.whoami != osd || osd.0 < 0 || osd.0 >= OSD_ID_MAX
@@ -48,7 +49,8 @@ impl Pending<'_> {
         if let Some(rs) = crate::mon::level::boot_refusal(level, osd, &m.metadata) {
             v.clog(LogPrio::WARN, rs.clone());
             // A boot has no answer, but an OSD of any release logs a refused command.
-            let (r, cmd) = (Errno::EPERM.negated(), vec!["boot".to_owned()]);
+            let r = Errno::EPERM.negated();
+            let cmd = vec!["boot".to_owned()];
             return Response::Send(Message::new(
                 &MMonCommandAck { r, rs, cmd, ..Default::default() },
                 s.features(),
@@ -101,7 +103,8 @@ impl Pending<'_> {
             // A fresh store under an id that was used before: what it had is lost.
             info.lost_at = epoch;
         }
-        let (mounted, clean) = (m.superblock.mounted, m.superblock.clean_thru);
+        let mounted = m.superblock.mounted;
+        let clean = m.superblock.clean_thru;
         if (mounted, clean) > (old.last_clean_begin, old.last_clean_end) {
             (info.last_clean_begin, info.last_clean_end) = (mounted, clean);
         }

@@ -120,7 +120,8 @@ fn at<T: Clone + Default>(v: &[T], i: usize) -> T {
 fn osds(old: &OsdMap, new: &OsdMap, inc: &mut OsdMapIncremental) {
     for i in 0..old.max_osd.max(new.max_osd).max(0) as usize {
         let osd = OsdId(i as i32);
-        let (was, is) = (at(&old.osd_state, i), at(&new.osd_state, i));
+        let was = at(&old.osd_state, i);
+        let is = at(&new.osd_state, i);
         let boots = is & state::UP != 0 && was & state::UP == 0;
         if boots {
             let a = |v: &[AddrVec]| at(v, i);
@@ -129,7 +130,8 @@ fn osds(old: &OsdMap, new: &OsdMap, inc: &mut OsdMapIncremental) {
             inc.new_hb_back_up.insert(osd, a(&new.hb_back_addrs));
             inc.new_hb_front_up.insert(osd, a(&new.hb_front_addrs));
         }
-        let (wa, wi) = (at(&old.osd_weight, i), at(&new.osd_weight, i));
+        let wa = at(&old.osd_weight, i);
+        let wi = at(&new.osd_weight, i);
         let mut before = was;
         if wa != wi {
             inc.new_weight.insert(osd, wi);
@@ -155,7 +157,8 @@ fn osds(old: &OsdMap, new: &OsdMap, inc: &mut OsdMapIncremental) {
         if is & state::EXISTS == 0 {
             continue;
         }
-        let (a, b) = (at(&old.osd_info, i), at(&new.osd_info, i));
+        let a = at(&old.osd_info, i);
+        let b = at(&new.osd_info, i);
         if a.up_thru != b.up_thru && b.up_thru != Epoch(0) {
             inc.new_up_thru.insert(osd, b.up_thru);
         }
@@ -165,11 +168,13 @@ fn osds(old: &OsdMap, new: &OsdMap, inc: &mut OsdMapIncremental) {
         if a.lost_at != b.lost_at {
             inc.new_lost.insert(osd, b.lost_at);
         }
-        let (a, b) = (at(&old.osd_xinfo, i), at(&new.osd_xinfo, i));
+        let a = at(&old.osd_xinfo, i);
+        let b = at(&new.osd_xinfo, i);
         if a != b {
             inc.new_xinfo.insert(osd, b);
         }
-        let (a, b) = (at(&old.osd_uuid, i), at(&new.osd_uuid, i));
+        let a = at(&old.osd_uuid, i);
+        let b = at(&new.osd_uuid, i);
         if a != b {
             inc.new_uuid.insert(osd, b);
         }

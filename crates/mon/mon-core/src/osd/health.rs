@@ -99,7 +99,9 @@ fn osd_checks(v: &View, b: &mut HealthCheckMap) {
 fn full_checks(v: &View, b: &mut HealthCheckMap) {
     let m = &v.osd.map;
     let failsafe = v.cfg.settings.num("osd_failsafe_full_ratio") as f32;
-    let (mut full, mut back, near) = (m.full_ratio, m.backfillfull_ratio, m.nearfull_ratio);
+    let mut full = m.full_ratio;
+    let mut back = m.backfillfull_ratio;
+    let near = m.nearfull_ratio;
     let g = command::print::stringify_f32;
     let mut out_of_order = Vec::new();
     if back < near {
@@ -186,7 +188,8 @@ fn flag_checks(v: &View, b: &mut HealthCheckMap) {
         .map(|o| format!("osd.{o} has flags {}", state::names(m.state_of(o) & bits).join(",")))
         .chain(m.crush_node_flags.iter().map(|(id, f)| {
             let kind = m.crush.bucket(*id).map_or(0, |b| i32::from(b.kind));
-            let (kind, name) = (m.crush.type_name(kind).unwrap_or_default(), m.crush.shown_name(*id));
+            let kind = m.crush.type_name(kind).unwrap_or_default();
+            let name = m.crush.shown_name(*id);
             format!("{kind} {name} has flags {}", state::names(f & bits).join(","))
         }))
         .chain(m.device_class_flags.iter().map(|(id, f)| {

@@ -58,7 +58,8 @@ fn by_epoch(stored: &mut Stored, prefix: &str) -> BTreeMap<u32, Bytes> {
 impl History {
     /// From the store.
     pub(super) fn load(stored: &mut Stored) -> History {
-        let (full, inc) = (by_epoch(stored, FULL), by_epoch(stored, INC));
+        let full = by_epoch(stored, FULL);
+        let inc = by_epoch(stored, INC);
         // (The first full map, not the first increment: history is rebuilt from it.)
         let first = full.keys().next().copied().unwrap_or(0);
         History { first, full, inc, gaps: Table::take(GAP, stored) }

@@ -36,7 +36,9 @@ impl Pending<'_> {
         };
         // The epoch in which the answer is true: clients wait for it before they go on. Another client may
         // have asked for the same.
-        let (now, next, pool) = (&v.osd.map, self.peek(), PoolId(i64::from(m.pool)));
+        let now = &v.osd.map;
+        let next = self.peek();
+        let pool = PoolId(i64::from(m.pool));
         let changed = code == 0 && (m.op == pool_op::CREATE || now.pool(pool) != next.pool(pool));
         Some(MPoolOpReply {
             paxos: PaxosHeader::new(v.version),

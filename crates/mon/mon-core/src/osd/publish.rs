@@ -35,7 +35,8 @@ fn message(v: &View, oldest: u32) -> MOsdMap {
 
 /// The newest full map.
 fn full(v: &View, s: &mut Session) -> Option<Message> {
-    let (f, epoch) = (s.features(), v.osd.map.epoch);
+    let f = s.features();
+    let epoch = v.osd.map.epoch;
     let mut m = message(v, v.osd.history.first);
     m.maps.insert(epoch, v.osd.full_bytes(epoch.0, f)?);
     s.osd_epoch = s.osd_epoch.max(epoch.0);
@@ -98,7 +99,8 @@ impl MapMessageCache {
         if sub.start > u64::from(newest) {
             return Vec::new();
         }
-        let (start, once) = (sub.start, sub.is_onetime());
+        let start = sub.start;
+        let once = sub.is_onetime();
         if once {
             s.subs.remove("osdmap");
             // (A stock OSD hears of maps from its peers.)
@@ -124,10 +126,12 @@ impl MapMessageCache {
 }
 
 fn maps_from(v: &View, first: u32, f: Features) -> (MOsdMap, u32) {
-    let (osd, newest) = (&v.osd, v.osd.map.epoch.0);
+    let osd = &v.osd;
+    let newest = v.osd.map.epoch.0;
     let oldest = osd.history.first;
     let mut m = message(v, oldest);
-    let (mut at, mut bytes) = (first, 0);
+    let mut at = first;
+    let mut bytes = 0;
     // A gap in history is for good: the receiver is told so, and goes on from a full map.
     let gap = osd.history.jump(at.max(oldest));
     if let Some(whole) = gap.or((at <= oldest).then_some(oldest)) {
@@ -180,7 +184,8 @@ pub(crate) fn creates(v: &View, s: &mut Session) -> Option<Message> {
 /// Answers `mon_get_osdmap`: the maps of named epochs, as far as they are kept.
 pub(crate) fn requested_maps(v: &View, m: &MMonGetOsdMap, f: Features) -> Message {
     let State { map, history, .. } = &v.osd;
-    let (first, newest) = (history.first, map.epoch.0);
+    let first = history.first;
+    let newest = map.epoch.0;
     let there = |e: &u32| history.jump(*e).is_none_or(|behind| behind == *e);
     let named =
         |from: Epoch, to: Epoch| (from.0.max(first)..=to.0.min(newest)).filter(there).take(MAPS_MAX as usize);
@@ -197,7 +202,8 @@ pub(crate) fn requested_maps(v: &View, m: &MMonGetOsdMap, f: Features) -> Messag
 /// Answers `mon_get_purged_snaps`: the snapshots that each epoch named as purged.
 pub(crate) fn purged_snaps(v: &View, m: &MMonGetPurgedSnaps) -> MMonGetPurgedSnapsReply {
     let history = &v.osd.history;
-    let (start, last) = (m.start.0.max(history.first), m.last.0.min(v.osd.map.epoch.0));
+    let start = m.start.0.max(history.first);
+    let last = m.last.0.min(v.osd.map.epoch.0);
     let purged = |e: u32| Some((Epoch(e), history.increment(e)?.new_purged_snaps));
     let purged_snaps = (start..=last).filter_map(purged).filter(|(_, p)| !p.is_empty()).collect();
     MMonGetPurgedSnapsReply {

@@ -23,7 +23,8 @@ pub(crate) struct Stalls(BTreeMap<OsdId, (DiskStall, Utime)>);
 impl Stalls {
     /// Takes an OSD's report on itself.
     pub fn report(&mut self, v: &View, pending: &mut Pending<'_>, m: &MOsdFailure) {
-        let (osd, map) = (m.target_osd, &v.osd.map);
+        let osd = m.target_osd;
+        let map = &v.osd.map;
         // The map has only one of the addresses of an OSD that booted by protocol v1.
         let is_current = map.addrs(osd).is_some_and(|a| a.0.iter().any(|a| m.target_addrs.0.contains(a)));
         if m.fsid != v.fsid() || !map.exists(osd) || (map.is_up(osd) && !is_current) {

@@ -17,7 +17,8 @@ fn command(json: &str, tid: u64) -> Message {
 /// The core gets an event; the proposal that it makes is not durable yet.
 fn give(w: &mut World, event: MonEvent) -> (Option<Proposal>, Vec<(SessionId, Message)>) {
     let now = w.now();
-    let (mut proposal, mut answers) = (None, Vec::new());
+    let mut proposal = None;
+    let mut answers = Vec::new();
     for effect in w.core.handle(now, event) {
         match effect {
             MonEffect::Propose(p) => proposal = Some(p),

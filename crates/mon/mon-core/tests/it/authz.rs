@@ -140,7 +140,8 @@ fn table() -> String {
     out += "\n# Messages: at the monitor, at the manager.\n";
     for kind in messages::kinds::ALL {
         let cell = |role| who(role, |p| authz::message(p, *kind) == Verdict::Allow);
-        let (mon, mgr) = (cell(Role::Mon), cell(Role::Mgr));
+        let mon = cell(Role::Mon);
+        let mgr = cell(Role::Mgr);
         if format!("{mon}{mgr}").chars().any(|c| c != '.') {
             let _ = writeln!(out, "{mon} {mgr} {}", messages::kinds::name(*kind));
         }

@@ -109,7 +109,8 @@ fn noautoscale_holds_for_all_pools_and_new_ones() {
 fn a_mode_on_from_before_finalizing_only_warns_until_it_is_set_again() {
     let mut m = model(0, 3);
     m.create("p", 8, 0);
-    let (mut disk, objects) = (m.world.disk, m.objects);
+    let mut disk = m.world.disk;
+    let objects = m.objects;
     disk.remove(replica::level::KEY);
     let mut m = Model::on(World::open_disk(disk), 0, 3);
     m.objects = objects;
@@ -147,7 +148,9 @@ fn targets_never_flap_nor_pass_the_limit_nor_change_while_degraded() {
         let pools = ["a", "b", "c"];
         let mut shares = Vec::new();
         for name in pools {
-            let (pg_num, bias, bulk) = (*m.rng.pick(&[4, 8, 16]), m.rng.range(1, 4), m.rng.one_in(3));
+            let pg_num = *m.rng.pick(&[4, 8, 16]);
+            let bias = m.rng.range(1, 4);
+            let bulk = m.rng.one_in(3);
             m.create(name, pg_num, 0);
             m.set(name, "pg_autoscale_bias", bias);
             m.set(name, "bulk", bulk);
@@ -163,7 +166,8 @@ fn targets_never_flap_nor_pass_the_limit_nor_change_while_degraded() {
             let stopped = m.rng.one_in(if minute < 3 { 2 } else { 12 }).then(|| m.rng.index(4));
             stopped.inspect(|osd| m.stop(*osd));
             m.minute();
-            let (before, now) = (history[history.len() - 1], pools.map(|name| m.target(name)));
+            let before = history[history.len() - 1];
+            let now = pools.map(|name| m.target(name));
             assert!(stopped.is_none() || now == before, "seed {seed}: changed while degraded");
             assert!(before.iter().zip(&now).all(|(a, b)| a <= b), "seed {seed}: {history:?} to {now:?}");
             let copies = u64::from(now.iter().sum::<u32>()) * 3;

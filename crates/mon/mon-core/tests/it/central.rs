@@ -88,7 +88,8 @@ fn the_process_is_told_once_of_each_change() {
         let id = w.open(Role::Mon, "client.admin", 9000, "allow *");
         let m = messages::MMonCommand::new(mon_core::testing::FSID, json, bytes::Bytes::new());
         let m = messages::Message::new(&m, denc::Features(types::features::SUPPORTED)).with_tid(id);
-        let (now, mut received) = (w.now(), Vec::new());
+        let now = w.now();
+        let mut received = Vec::new();
         let mut todo = w.core.handle(now, MonEvent::Message(id, m));
         while let Some(e) = todo.pop() {
             match e {
@@ -196,7 +197,8 @@ osd_max_backfills = 5
 #[test]
 fn an_option_for_a_place_reaches_the_osds_there_and_follows_them_when_they_move() {
     let mut w = World::new(1);
-    let (one, two) = (w.boot(1), w.boot(2));
+    let one = w.boot(1);
+    let two = w.boot(2);
     for id in [one, two] {
         w.subscribe(id, "config", 0);
     }

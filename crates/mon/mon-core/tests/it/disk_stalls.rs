@@ -19,7 +19,8 @@ fn cluster() -> World {
 }
 /// The report that the disk of `osd` answers.
 fn recovered(w: &World, osd: i32) -> MOsdFailure {
-    let (map, target_osd) = (w.core.osdmap(), OsdId(osd));
+    let map = w.core.osdmap();
+    let target_osd = OsdId(osd);
     let target_addrs = map.addrs(target_osd).cloned().unwrap();
     MOsdFailure { fsid: map.fsid, target_osd, target_addrs, ..MOsdFailure::default() }
 }

@@ -101,7 +101,8 @@ fn a_temporary_set_keeps_its_holes() {
     let (mut w, sessions) = world();
     let up = placement(&w).up;
     let request = |w: &mut World, osds: &[OsdId]| {
-        let (map_epoch, pg_temp) = (w.core.osdmap().epoch, [(PG, osds.to_vec())].into());
+        let map_epoch = w.core.osdmap().epoch;
+        let pg_temp = [(PG, osds.to_vec())].into();
         w.send(sessions[up[0].0 as usize], &MOsdPgTemp { map_epoch, pg_temp, ..MOsdPgTemp::default() });
         placement(w).acting
     };

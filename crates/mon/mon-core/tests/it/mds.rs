@@ -216,7 +216,8 @@ fn our_daemon_keeps_its_rank_by_a_beacon_on_a_new_session() {
     for old_ends_first in [true, false] {
         let (mut w, mut a, _) = pair_of(true);
         a.see(&mut w);
-        let (old, peer) = (a.id, w.core.sessions().find(|(id, _)| **id == a.id).unwrap().1.clone());
+        let old = a.id;
+        let peer = w.core.sessions().find(|(id, _)| **id == a.id).unwrap().1.clone();
         if old_ends_first {
             w.event(MonEvent::Closed(old));
         }

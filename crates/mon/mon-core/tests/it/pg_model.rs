@@ -107,7 +107,8 @@ impl Model {
     /// The PG's true state.
     pub fn stat(&self, pg: PgId) -> PgStat {
         let map = self.world.core.osdmap();
-        let (pool, at) = (&map.pools[&pg.pool], map.pg_to_up_acting_osds(pg).expect("the PG"));
+        let pool = &map.pools[&pg.pool];
+        let at = map.pg_to_up_acting_osds(pg).expect("the PG");
         let hashes = u64::from(pool.pg_num.next_power_of_two());
         let has_sibling = u64::from(pg.seed) | (hashes / 2) < u64::from(pool.pg_num);
         let objects = self.objects[&pg.pool] / hashes * if has_sibling { 1 } else { 2 };

@@ -107,7 +107,8 @@ fn a_snapshot_that_only_the_target_had_purged_stays_in_the_queue() {
         m.world.advance(1);
         m.world.core.osdmap().removed_snaps_queue.values().any(|queue| queue.contains(1))
     };
-    let (before, late) = (purged(&m), purged(&m));
+    let before = purged(&m);
+    let late = purged(&m);
     m.report(0, before);
     m.report_ready(source, m.world.core.osdmap().epoch, true);
     m.report(0, late);

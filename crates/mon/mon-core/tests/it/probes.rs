@@ -16,7 +16,8 @@ struct Two {
 
 impl Two {
     fn new() -> Two {
-        let (mut a, b) = (World::new(3), World::new(0));
+        let mut a = World::new(3);
+        let b = World::new(0);
         let (ret, text, _) =
             a.command(Role::Mon, r#"{"prefix":"mon add","name":"b","addr":"127.0.0.1:6790"}"#);
         assert_eq!(ret, 0, "{text}");

@@ -182,7 +182,8 @@ impl Cluster {
     fn report(&mut self) {
         self.reports += 1;
         let map = self.world.core.osdmap();
-        let (epoch, now) = (map.epoch, self.world.now());
+        let epoch = map.epoch;
+        let now = self.world.now();
         let mut by_osd: BTreeMap<i32, BTreeMap<PgId, PgStat>> =
             (0..OSDS).map(|o| (o, BTreeMap::new())).collect();
         for (pool, p) in map.pools.iter() {

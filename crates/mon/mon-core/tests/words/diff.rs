@@ -3,9 +3,11 @@
 /// Lines that only `a` has, with `-`, and those that only `b` has, with `+`, in their order.
 pub fn diff(a: &[String], b: &[String]) -> Vec<String> {
     let same = a.iter().zip(b).take_while(|(x, y)| x == y).count();
-    let (a, b) = (&a[same..], &b[same..]);
+    let a = &a[same..];
+    let b = &b[same..];
     let same = a.iter().rev().zip(b.iter().rev()).take_while(|(x, y)| x == y).count();
-    let (a, b) = (&a[..a.len() - same], &b[..b.len() - same]);
+    let a = &a[..a.len() - same];
+    let b = &b[..b.len() - same];
     // longest[i][j]: how many lines a[i..] and b[j..] can have in common.
     let mut longest = vec![vec![0u32; b.len() + 1]; a.len() + 1];
     for i in (0..a.len()).rev() {
@@ -16,7 +18,9 @@ pub fn diff(a: &[String], b: &[String]) -> Vec<String> {
             };
         }
     }
-    let (mut i, mut j, mut lines) = (0, 0, Vec::new());
+    let mut i = 0;
+    let mut j = 0;
+    let mut lines = Vec::new();
     while i < a.len() || j < b.len() {
         if i < a.len() && j < b.len() && a[i] == b[j] {
             (i, j) = (i + 1, j + 1);
@@ -52,7 +56,8 @@ pub fn short(mut lines: Vec<String>) -> Vec<String> {
 #[test]
 fn long_differences_are_summed_up() {
     let lines = |last: &str| (0..50).map(|i| format!("-{i}")).chain([last.to_owned()]).collect::<Vec<_>>();
-    let (a, b) = (short(lines("-a")), short(lines("-b")));
+    let a = short(lines("-a"));
+    let b = short(lines("-b"));
     assert_eq!((a.len(), &a[19], a[19] == b[19], a[20] == b[20]), (21, &"-19".to_owned(), true, false));
     assert!(a[20].starts_with("~ 31 more lines: "), "{}", a[20]);
 }

@@ -101,7 +101,10 @@ fn what_programs_look_for_is_there() {
     for row in WORDS.lines().filter(|l| !l.starts_with('#')) {
         let mut columns = row.split('\t');
         let mut next = || columns.next().unwrap_or_else(|| panic!("a column is missing: {row}"));
-        let (who, to, request, code) = (next(), next(), next(), next());
+        let who = next();
+        let to = next();
+        let request = next();
+        let code = next();
         let role = if to == "mgr" { Role::Mgr } else { Role::Mon };
         let (ret, outs, out) = w.command(role, request);
         let out = String::from_utf8_lossy(&out);

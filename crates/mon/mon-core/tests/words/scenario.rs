@@ -151,8 +151,10 @@ pub fn show(formats: &[&str], answers: &[Answer]) -> Vec<String> {
     };
     let mut lines = Vec::new();
     for (format, answer) in formats.iter().zip(answers) {
-        let (output, out) = (head(answer), text(answer));
-        let (plain, pretty) = (&answers[0], answers.get(1).unwrap_or(&answers[0]));
+        let output = head(answer);
+        let out = text(answer);
+        let plain = &answers[0];
+        let pretty = answers.get(1).unwrap_or(&answers[0]);
         if !format.is_empty() && (head(plain) == output && text(plain) == out) {
             lines.push(format!("={format} as plain"));
             continue;
@@ -188,7 +190,8 @@ fn readable(out: &[u8]) -> String {
 
 /// JSON without the white space between its tokens.
 fn one_line(json: &str) -> String {
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     let keep = |c: &char| {
         let inside = quoted;
         if *c == '"' && !escaped {

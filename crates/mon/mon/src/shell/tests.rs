@@ -109,7 +109,8 @@ fn a_follower_that_is_behind_refuses_no_login() {
     let dir = tempfile::tempdir().unwrap();
     let side = Side { shell: follower(dir.path()), role: Role::Mon };
     let unknown_user = || {
-        let (peer_type, from) = (EntityType::CLIENT, ([127, 0, 0, 1], 1).into());
+        let peer_type = EntityType::CLIENT;
+        let from = ([127, 0, 0, 1], 1).into();
         let mut login = side.server_auth(&AcceptInfo { peer_type, from, is_v1: false, conn_id: 1 }).unwrap();
         let name = AuthName::new(peer_type, "new");
         let request = denc::to_bytes(&(cephx::proto::MODE_MON, (name, 7u64)), denc::Features::ALL);

@@ -40,7 +40,8 @@ impl Cluster {
     pub fn new() -> Cluster {
         let dir = std::env::temp_dir().join(format!("loligo-mon-test-{}", std::process::id()));
         std::fs::create_dir_all(dir.join("mon")).expect("a folder");
-        let (v2, v1) = (free_port(), free_port());
+        let v2 = free_port();
+        let v1 = free_port();
         let fsid = "6b1f2a70-0aed-46ad-8dbd-87a09e584542";
         let d = dir.display();
         let conf = format!(

@@ -157,9 +157,10 @@ enum StoreCommand {
 impl StoreArgs {
     fn given(&self) -> anyhow::Result<Option<StoreSettings>> {
         let Some((url, key_file)) = self.url.clone().zip(self.key_file.as_ref()) else { return Ok(None) };
-        let (secret_key, ca) =
-            (read_optional(self.secret_key_file.as_deref())?, read_optional(self.ca_file.as_deref())?);
-        let (access_key, region) = (self.access_key.clone(), self.region.clone());
+        let secret_key = read_optional(self.secret_key_file.as_deref())?;
+        let ca = read_optional(self.ca_file.as_deref())?;
+        let access_key = self.access_key.clone();
+        let region = self.region.clone();
         let settings = StoreSettings { url, key: read_text(key_file)?, access_key, secret_key, region, ca };
         settings.check().map_err(|why| anyhow::anyhow!("the store: {why}"))?;
         Ok(Some(settings))
@@ -262,7 +263,8 @@ async fn stores(command: StoreCommand, args: &StoreArgs, cluster: &ClusterArgs) 
 }
 
 async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterArgs) -> anyhow::Result<()> {
-    let (cluster, when) = (cluster.connect().await?, "daily".parse()?);
+    let cluster = cluster.connect().await?;
+    let when = "daily".parse()?;
     let schedule = Schedule {
         job: Job::Backup,
         when,
@@ -276,7 +278,8 @@ async fn create(select: Vec<Selector>, store: StoreSettings, cluster: &ClusterAr
     let is_plain =
         schedule.select.iter().all(|selector| matches!(selector, Selector::Pool(_) | Selector::Rbd(..)));
     let cloud = if is_plain { None } else { cluster.settings().await?.0.cloud };
-    let (stores, schedules) = ([(MANUAL.into(), store)].into(), [(MANUAL.into(), schedule)].into());
+    let stores = [(MANUAL.into(), store)].into();
+    let schedules = [(MANUAL.into(), schedule)].into();
     let settings = Settings { stores, schedules, cloud, ..Settings::default() };
     let outcome = Run { name: MANUAL.into(), at: backup::now(), settings, dir: PACKAGE_FOLDER.into() }
         .execute(&cluster)
@@ -332,8 +335,8 @@ pub(super) async fn dump(
             );
         };
         let node = files.nodes.get(file).with_context(|| format!("the backup has no file {file:?}"))?;
-        let (mut chunks, progress) =
-            (std::pin::pin!(repository.read(node)), backup::Progress::new(file, node.content.len()));
+        let mut chunks = std::pin::pin!(repository.read(node));
+        let progress = backup::Progress::new(file, node.content.len());
         while let Some(chunk) = chunks.try_next().await? {
             to.write_all(&chunk)?;
             progress.step();
@@ -344,8 +347,8 @@ pub(super) async fn dump(
 }
 
 async fn restore(repository: &Repository, cluster: &ClusterArgs, args: Restore) -> anyhow::Result<()> {
-    let (backup, cluster) =
-        (find(repository, &repository.backups().await?, &args.backup).await?, cluster.connect().await?);
+    let backup = find(repository, &repository.backups().await?, &args.backup).await?;
+    let cluster = cluster.connect().await?;
     let restorer = Restorer { repository, cluster: &cluster, is_dry_run: args.dry_run };
     let work = async {
         match (&args.new, &args.to) {
@@ -369,7 +372,8 @@ pub(super) async fn restore_all(
     backup: Option<&str>,
     is_dry_run: bool,
 ) -> anyhow::Result<Backup> {
-    let (all, cluster) = (repository.backups().await?, cluster.connect().await?);
+    let all = repository.backups().await?;
+    let cluster = cluster.connect().await?;
     let named = find(repository, &all, backup.unwrap_or("cloud")).await?;
     let records = whole_cloud(&all, Some(&named))?;
     repository
@@ -380,7 +384,8 @@ pub(super) async fn restore_all(
 
 async fn check(cluster: &ClusterArgs, mends: bool) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
-    let (api, mut left) = (cloud::log_in(cluster.settings().await?.0.cloud.as_ref()).await?, 0);
+    let api = cloud::log_in(cluster.settings().await?.0.cloud.as_ref()).await?;
+    let mut left = 0;
     for finding in check::findings(&cluster, &api).await? {
         let mended = if mends { Some(check::mend(&cluster, &api, &finding).await) } else { None };
         left += usize::from(!matches!(mended, Some(Ok(()))));

@@ -87,8 +87,8 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     match command {
         Command::Add(add) => {
             let Add { name, mail, smtp, from, webhook, webhook_file, user, password_file, ca_file } = *add;
-            let (password, ca) =
-                (read_optional(password_file.as_deref())?, read_optional(ca_file.as_deref())?);
+            let password = read_optional(password_file.as_deref())?;
+            let ca = read_optional(ca_file.as_deref())?;
             let webhook = webhook.or(read_optional(webhook_file.as_deref())?);
             cluster.set(&name, &Target { mail, smtp, from, user, password, webhook, ca }).await?;
             warn_without_steward(&cluster).await
@@ -103,11 +103,13 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
         }
         Command::Remove { name } => cluster.remove::<Target>(&name).await,
         Command::Test { name } => {
-            let (mut targets, mut failed) = (cluster.settings().await?.0.notify, 0);
+            let mut targets = cluster.settings().await?.0.notify;
+            let mut failed = 0;
             targets.retain(|own, _| name.as_ref().is_none_or(|name| name == own));
             ensure!(!targets.is_empty(), "there is no such target: see `loligo notify add`");
             for (name, target) in targets {
-                let (text, (time, id)) = (format!("this is a test from {}", runtime::short_host()), stamp());
+                let text = format!("this is a test from {}", runtime::short_host());
+                let (time, id) = stamp();
                 let problem =
                     Problem { code: deliver::TEST.into(), subject: String::new(), is_error: false, text };
                 let message = Message { id, time, problems: vec![problem], resolved: Vec::new(), open: 0 };

@@ -80,7 +80,8 @@ async fn list(cluster: &Cluster, as_json: bool) -> anyhow::Result<()> {
         ))?);
     }
     let row = |(name, schedule): (&String, &Schedule)| {
-        let (runs, zone) = (state.runs.get(name), jobs::zone(schedule).unwrap_or(schedule::TimeZone::UTC));
+        let runs = state.runs.get(name);
+        let zone = jobs::zone(schedule).unwrap_or(schedule::TimeZone::UTC);
         let next = match runs.and_then(|runs| runs.running) {
             Some(_) => "running".to_owned(),
             None => timestamp(schedule.when.next_after(backup::now(), &zone)).to_string(),
@@ -141,9 +142,11 @@ async fn remove(cluster: &Cluster, name: String) -> anyhow::Result<()> {
 async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     ensure!(cluster.has_steward().await?, NO_STEWARD);
     ensure!(cluster.settings().await?.0.schedules.contains_key(name), "no schedule is named {name:?}");
-    let (key, request) = (format!("{}{name}", keys::RUN), crate::notifier::stamp().1);
+    let key = format!("{}{name}", keys::RUN);
+    let request = crate::notifier::stamp().1;
     cluster.change(&[(key.clone(), Some(request.clone()))].into()).await?;
-    let (progress, mut has_begun) = (say::Progress::start(), false);
+    let progress = say::Progress::start();
+    let mut has_begun = false;
     loop {
         // Another request may have replaced this one, and stands for it.
         let waits = cluster.keys(&key).await?.contains_key(&key);
@@ -173,8 +176,8 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
     let cluster = cluster.connect().await?;
     match command {
         Command::Add { name, job, select, when, timezone, store, keep } => {
-            let (schedule, (settings, _)) =
-                (Schedule { job, when, timezone, store, select, keep }, cluster.settings().await?);
+            let schedule = Schedule { job, when, timezone, store, select, keep };
+            let (settings, _) = cluster.settings().await?;
             ensure!(name != MANUAL, "{MANUAL} names the backups of `loligo backup create`");
             if let Some(store) = schedule.store.as_ref().filter(|store| !settings.stores.contains_key(*store))
             {

@@ -65,7 +65,8 @@ fn read_entries(file: &Path) -> anyhow::Result<BTreeMap<String, String>> {
 }
 
 async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> anyhow::Result<()> {
-    let (cluster, desired) = (cluster.connect().await?, Settings::read(&entries));
+    let cluster = cluster.connect().await?;
+    let desired = Settings::read(&entries);
     let stored = cluster.keys(keys::PREFIX).await?;
     let changes = Described::changes(&stored, entries);
     desired.schedules.values().try_for_each(|schedule| jobs::zone(schedule).map(drop))?;
@@ -107,7 +108,8 @@ async fn run(Args { command, cluster }: Args) -> anyhow::Result<()> {
                 .stores
                 .remove(&store)
                 .context("there is no such store")?;
-            let (repository, backup) = (backup::open(&store).await?, backup.as_deref());
+            let repository = backup::open(&store).await?;
+            let backup = backup.as_deref();
             let Some(records) = records else {
                 return backup::restore_all(&repository, &cluster, backup, false).await.map(drop);
             };

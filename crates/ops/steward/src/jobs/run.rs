@@ -58,7 +58,8 @@ impl RunSummary {
 
     pub(super) fn outcome(self, what: &str) -> Outcome {
         let RunSummary { made, removed, notes, failures } = self;
-        let (is_ok, count) = (failures.is_empty(), failures.len() + notes.len());
+        let is_ok = failures.is_empty();
+        let count = failures.len() + notes.len();
         let mut parts: Vec<String> = failures.into_iter().chain(notes).take(NAMED_MAX).collect();
         parts.extend(count.checked_sub(NAMED_MAX + 1).map(|more| format!("and {} more", more + 1)));
         parts.insert(if is_ok { 0 } else { parts.len() }, format!("{made} made, {removed} removed{what}"));

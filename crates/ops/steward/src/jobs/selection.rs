@@ -59,8 +59,10 @@ fn resources(inventory: &Inventory) -> impl Iterator<Item = (Kind, &Resource)> {
 impl Selection {
     /// A server or volume that is named, and missing, is a failure in `summary`.
     pub async fn of(run: &Run, cluster: &Cluster, summary: &mut RunSummary) -> anyhow::Result<Selection> {
-        let (selectors, mut items) = (&run.schedule().select, BTreeMap::new());
-        let (mut api, mut unsettled) = (None, BTreeSet::new());
+        let selectors = &run.schedule().select;
+        let mut items = BTreeMap::new();
+        let mut api = None;
+        let mut unsettled = BTreeSet::new();
         if selectors.iter().any(Selector::needs_cloud) {
             let inventory = api.insert(cloud::log_in(run.settings.cloud.as_ref()).await?).inventory().await?;
             let mut attached = BTreeSet::new();

@@ -279,7 +279,8 @@ fn is_id(text: &str) -> bool {
 }
 
 pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
-    let (schedule, mut summary) = (run.schedule(), RunSummary::default());
+    let schedule = run.schedule();
+    let mut summary = RunSummary::default();
     // Stock's schedules of one folder share their snapshots, and count them in their own way.
     let (prefix, counting) = if run.name.starts_with(FsPath::PREFIX) {
         ("scheduled-".to_owned(), Counting::Additive)
@@ -297,7 +298,8 @@ pub async fn run(run: &Run, cluster: &Cluster) -> anyhow::Result<RunSummary> {
         }
     }
 
-    let (selection, mut failures) = (Selection::of(run, cluster, &mut summary).await?, Vec::new());
+    let selection = Selection::of(run, cluster, &mut summary).await?;
+    let mut failures = Vec::new();
     for (item, resource) in &selection.items {
         let result = match (item.kind, &selection.api) {
             (Kind::Rbd, _) => series.of_rbd(cluster, resource).await,

@@ -103,8 +103,8 @@ impl Restorer<'_> {
 
     /// As the new RBD image `POOL[/NAMESPACE]/IMAGE`.
     pub async fn as_image(&self, backup: &Backup, device: Option<&str>, to: &str) -> anyhow::Result<()> {
-        let (files, (name, image)) =
-            (self.repository.files(backup).await?, to.rsplit_once('/').context("write POOL/IMAGE")?);
+        let files = self.repository.files(backup).await?;
+        let (name, image) = to.rsplit_once('/').context("write POOL/IMAGE")?;
         let [(node, disk)] =
             Vec::from_iter(disks(&files).filter(|(node, _)| device.is_none_or(|d| d == node.name)))[..]
         else {
@@ -177,7 +177,8 @@ impl Restorer<'_> {
     }
 
     async fn new_server(&self, api: &Api, backup: &Backup, files: &Files) -> anyhow::Result<()> {
-        let (settings, old) = (&files.manifest.settings, &files.manifest.settings["server"]);
+        let settings = &files.manifest.settings;
+        let old = &files.manifest.settings["server"];
         let root = text(&settings["devices"][0]);
         ensure!(
             files.nodes.contains_key(root),
@@ -199,7 +200,8 @@ impl Restorer<'_> {
             return announce_new(api, backup, files);
         }
 
-        let (mut networks, mut mappings) = (Vec::new(), Vec::new());
+        let mut networks = Vec::new();
+        let mut mappings = Vec::new();
         for port in items(&settings["ports"]) {
             networks.push(json!({"port": self.new_port(api, port).await?.as_str()}));
         }
@@ -264,7 +266,8 @@ impl Restorer<'_> {
     }
 
     async fn missing_disk(&self, kind: Kind, node: &Node, disk: &Disk) -> anyhow::Result<()> {
-        let (rados, name) = (&self.cluster.rados, disk.pool.split('/').next().unwrap_or_default());
+        let rados = &self.cluster.rados;
+        let name = disk.pool.split('/').next().unwrap_or_default();
         let has_pool = rados.map().pool_by_name(name).is_some();
         if self.is_dry_run {
             if !has_pool || !exists(&pool(rados, &disk.pool).await?, &disk.image).await? {

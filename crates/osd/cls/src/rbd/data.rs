@@ -52,7 +52,8 @@ pub fn sparse_copyup(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 seq of a snap context, u8: 0 it must be above the object's, 1 at most the object's.
 pub fn assert_snapc_seq(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (seq, mode) = (d.u64()?, d.u8()?);
+    let seq = d.u64()?;
+    let mode = d.u8()?;
     // A removed object that has clones still counts, or a migration would copy its older states again.
     let of_object =
         if exists(ctx)? || !ctx.clone_ids()?.is_empty() { Some(ctx.snapset_seq()?) } else { None };
@@ -72,12 +73,14 @@ const HOLE_MIN: u64 = 4096;
 /// u64 granularity, u8 remove an object without data: makes zeros holes, and cuts them off at the end.
 pub fn sparsify(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (granularity, remove_empty) = (d.u64()?, d.bool()?);
+    let granularity = d.u64()?;
+    let remove_empty = d.bool()?;
     let (size, _) = ctx.stat()?;
     let data = ctx.read(0, 0)?;
     // Stock never comes back from 0 when there is data.
     let piece = usize::try_from(granularity).unwrap_or(usize::MAX).max(1);
-    let (mut off, mut data_end) = (0u64, 0u64);
+    let mut off = 0u64;
+    let mut data_end = 0u64;
     let mut holes: Vec<(u64, u64)> = Vec::new();
     for p in data.chunks(piece) {
         let end = off + p.len() as u64;

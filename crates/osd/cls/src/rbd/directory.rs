@@ -68,7 +68,8 @@ pub(super) fn remove(ctx: &mut dyn ClsContext, name: &str, id: &str) -> Result<(
 /// string name, string id.
 pub fn dir_add_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (name, id) = (d.string()?, d.string()?);
+    let name = d.string()?;
+    let id = d.string()?;
     add(ctx, &name, &id, true)?;
     Ok(DONE)
 }
@@ -76,7 +77,8 @@ pub fn dir_add_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string name, string id.
 pub fn dir_remove_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (name, id) = (d.string()?, d.string()?);
+    let name = d.string()?;
+    let id = d.string()?;
     remove(ctx, &name, &id)?;
     Ok(DONE)
 }
@@ -84,7 +86,9 @@ pub fn dir_remove_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string from, string to, string id.
 pub fn dir_rename_image(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (from, to, id) = (d.string()?, d.string()?, d.string()?);
+    let from = d.string()?;
+    let to = d.string()?;
+    let id = d.string()?;
     // Stock's later steps do not see its removal: an entry cannot be renamed to itself.
     let onto_itself = from == to;
     remove(ctx, &from, &id)?;

@@ -146,7 +146,8 @@ pub fn group_dir_rename(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 pub fn group_image_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let (_, mut d) = d.open("GroupImageStatus", 1)?;
-    let (image, state): (ImageSpec, u8) = (d.get()?, d.u8()?);
+    let image: ImageSpec = d.get()?;
+    let state: u8 = d.u8()?;
     write_key(ctx, &image.key(), &state)?;
     Ok(DONE)
 }
@@ -161,7 +162,8 @@ pub fn group_image_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// GroupImageSpec start, u64 max -> vector of GroupImageStatus.
 pub fn group_image_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (start, max): (ImageSpec, u64) = (d.get()?, d.u64()?);
+    let start: ImageSpec = d.get()?;
+    let max: u64 = d.u64()?;
     let mut found: Vec<(ImageSpec, u8)> = Vec::new();
     let max = max.min(super::util::LIST_MAX) as usize;
     if max > 0 {
@@ -259,7 +261,8 @@ pub fn group_snap_get_by_id(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// GroupSnapshot start (its id counts), u64 max -> vector of GroupSnapshot.
 pub fn group_snap_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (start, max): (GroupSnap, u64) = (d.get()?, d.u64()?);
+    let start: GroupSnap = d.get()?;
+    let max: u64 = d.u64()?;
     let listing = Listing::gather(ctx, SNAP, &start.id, max.min(super::util::LIST_MAX))?;
     // Stock forgets to look at the error of a damaged one: the list ends there.
     let snaps: Vec<GroupSnap> = listing.items().iter().map_while(|(_, v)| denc::from_bytes(v).ok()).collect();

@@ -23,7 +23,10 @@ fn invalid<T>() -> Result<T, ClsError> {
 /// u64 size, u8 order, u64 features, string object prefix, s64 data pool (optional, -1 for none).
 pub fn create(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (size, order, bits, prefix) = (d.u64()?, d.u8()?, d.u64()?, d.string()?);
+    let size = d.u64()?;
+    let order = d.u8()?;
+    let bits = d.u64()?;
+    let prefix = d.string()?;
     let data_pool = if d.is_empty() { -1 } else { d.i64()? };
     if bits & !feature::ALL != 0 {
         return Err(Errno::ENOSYS.into());
@@ -72,14 +75,16 @@ pub fn get_features(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 features, u64 mask.
 pub fn set_features(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (requested, mask) = (d.u64()?, d.u64()?);
+    let requested = d.u64()?;
+    let mask = d.u64()?;
     let orig: u64 = read_opt(ctx, "features")?.unwrap_or(0);
     if mask & feature::INTERNAL != 0 {
         return invalid();
     }
     // Newer clients may turn off what we do not know.
     let mask = mask & feature::ALL;
-    let (on, off) = (requested & mask, !requested & mask);
+    let on = requested & mask;
+    let off = !requested & mask;
     if on & !feature::MUTABLE != 0 || off & !(feature::MUTABLE | feature::DISABLE_ONLY) != 0 {
         return invalid();
     }
@@ -151,7 +156,8 @@ pub fn get_flags(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 flags, u64 mask, u64 snap (optional).
 pub fn set_flags(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (flags, mask) = (d.u64()?, d.u64()?);
+    let flags = d.u64()?;
+    let mask = d.u64()?;
     let snap = if d.is_empty() { SnapId::HEAD } else { d.get()? };
     if snap == SnapId::HEAD {
         let orig: u64 = read_opt(ctx, "flags")?.unwrap_or(0);
@@ -173,7 +179,8 @@ pub fn op_features_get(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
 /// u64 value, u64 mask.
 pub fn op_features_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (value, mask) = (d.u64()?, d.u64()?);
+    let value = d.u64()?;
+    let mask = d.u64()?;
     if mask & !op_feature::ALL != 0 {
         return invalid();
     }
@@ -199,7 +206,8 @@ pub fn get_stripe_unit_count(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
 /// u64 stripe unit, u64 stripe count.
 pub fn set_stripe_unit_count(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (unit, count) = (d.u64()?, d.u64()?);
+    let unit = d.u64()?;
+    let count = d.u64()?;
     if unit == 0 || count == 0 {
         return invalid();
     }

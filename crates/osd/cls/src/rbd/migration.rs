@@ -126,7 +126,8 @@ pub fn migration_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u8 state, string description.
 pub fn migration_set_state(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (state, description) = (d.u8()?, d.string()?);
+    let state = d.u8()?;
+    let description = d.string()?;
     let spec = load(ctx)?;
     write_key(ctx, "migration", &Spec { state, description, ..spec })?;
     Ok(DONE)

@@ -134,7 +134,9 @@ pub fn mirror_peer_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string site, string mirror uuid, u8 direction (TX only): a mirror daemon of that site was here.
 pub fn mirror_peer_ping(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (site, mirror_uuid, dir) = (d.string()?, d.string()?, d.u8()?);
+    let site = d.string()?;
+    let mirror_uuid = d.string()?;
+    let dir = d.u8()?;
     if dir != Direction::Tx as u8 {
         return invalid();
     }
@@ -186,14 +188,16 @@ fn change_peer(ctx: &mut dyn ClsContext, uuid: &str, change: impl FnOnce(&mut Pe
 /// string uuid, string client.
 pub fn mirror_peer_set_client(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (uuid, client) = (d.string()?, d.string()?);
+    let uuid = d.string()?;
+    let client = d.string()?;
     change_peer(ctx, &uuid, |p| p.client = client)
 }
 
 /// string uuid, string site.
 pub fn mirror_peer_set_cluster(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (uuid, site) = (d.string()?, d.string()?);
+    let uuid = d.string()?;
+    let site = d.string()?;
     if peers(ctx)?.iter().any(|p| p.uuid != uuid && p.site == site) {
         return Err(Errno::EEXIST.into());
     }
@@ -203,7 +207,8 @@ pub fn mirror_peer_set_cluster(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string uuid, u8 direction.
 pub fn mirror_peer_set_direction(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (uuid, dir) = (d.string()?, d.u8()?);
+    let uuid = d.string()?;
+    let dir = d.u8()?;
     change_peer(ctx, &uuid, |p| p.direction = dir)
 }
 
@@ -239,7 +244,8 @@ pub fn image_of_global(ctx: &mut dyn ClsContext, global_id: &str) -> Result<Mirr
 /// string image id, MirrorImage. A global id is one image's for good.
 pub fn mirror_image_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, image): (String, Mirror) = (d.string()?, d.get()?);
+    let id: String = d.string()?;
+    let image: Mirror = d.get()?;
     let global = global_key(&image.global_id);
     match read_opt::<Mirror>(ctx, &image_key(&id))? {
         Some(there) if there.global_id != image.global_id => return invalid(),
@@ -292,14 +298,17 @@ fn change_snapshot(
 /// u64 snap, string peer uuid: that peer has the snapshot and needs it no more.
 pub fn mirror_image_snapshot_unlink_peer(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, uuid): (SnapId, String) = (d.get()?, d.string()?);
+    let id: SnapId = d.get()?;
+    let uuid: String = d.string()?;
     change_snapshot(ctx, id, |ns| if ns.peers.remove(&uuid) { Ok(()) } else { Err(Errno::ENOENT.into()) })
 }
 
 /// u64 snap, u8 complete, u64 last copied object (kept for non-primary snapshots only).
 pub fn mirror_image_snapshot_set_copy_progress(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, complete, object): (SnapId, bool, u64) = (d.get()?, d.bool()?, d.u64()?);
+    let id: SnapId = d.get()?;
+    let complete: bool = d.bool()?;
+    let object: u64 = d.u64()?;
     change_snapshot(ctx, id, |ns| {
         ns.complete = complete;
         if matches!(SnapState::of(ns.state), Some(SnapState::NonPrimary | SnapState::NonPrimaryDemoted)) {

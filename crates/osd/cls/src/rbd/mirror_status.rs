@@ -72,7 +72,8 @@ fn watchers(ctx: &mut dyn ClsContext) -> Result<BTreeSet<Instance>, ClsError> {
 /// string global image id, MirrorImageSiteStatus.
 pub fn mirror_image_status_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (global_id, reported): (String, SiteStatus) = (d.string()?, d.get()?);
+    let global_id: String = d.string()?;
+    let reported: SiteStatus = d.get()?;
     // Not an error: the image may have gone while the daemon looked at it.
     match mirror::image_of_global(ctx, &global_id) {
         Ok(image) if image.is(ImageState::Enabled) => {}
@@ -304,7 +305,8 @@ pub fn mirror_image_map_list(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string global image id, MirrorImageMap.
 pub fn mirror_image_map_update(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (global_id, map): (String, ImageMap) = (d.string()?, d.get()?);
+    let global_id: String = d.string()?;
+    let map: ImageMap = d.get()?;
     super::util::write_key(ctx, &format!("{MAP}{global_id}"), &map)?;
     Ok(DONE)
 }

@@ -39,7 +39,8 @@ pub fn object_map_save(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 count, u8 state of new elements; only elements in that state may be cut off.
 pub fn object_map_resize(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (count, fill) = (d.u64()?, d.u8()?);
+    let count = d.u64()?;
+    let fill = d.u8()?;
     if count > COUNT_MAX {
         return Err(Errno::EINVAL.into());
     }
@@ -57,7 +58,10 @@ pub fn object_map_resize(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 first, u64 end, u8 new state, optional u8 state that is changed only.
 pub fn object_map_update(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (first, end, new, old): (u64, u64, u8, Option<u8>) = (d.u64()?, d.u64()?, d.u8()?, d.get()?);
+    let first: u64 = d.u64()?;
+    let end: u64 = d.u64()?;
+    let new: u8 = d.u8()?;
+    let old: Option<u8> = d.get()?;
     ctx.stat()?;
     let header = ctx.read(0, HEADER_LEN)?;
     let (_, count) = BitVector::decode_header(&mut Decoder::new(&header))?;

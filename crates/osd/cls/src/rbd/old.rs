@@ -45,7 +45,8 @@ impl Header {
         for pair in numbers.chunks_exact(16) {
             let len = names.iter().position(|b| *b == 0).ok_or(Errno::EIO)?;
             let number = |b: &[u8]| u64::from_le_bytes(b.try_into().expect("eight bytes"));
-            let (id, size) = (number(&pair[..8]), number(&pair[8..]));
+            let id = number(&pair[..8]);
+            let size = number(&pair[8..]);
             header.snaps.push(Snap { id, size, name: names[..len].to_vec() });
             names = &names[len + 1..];
         }
@@ -92,7 +93,8 @@ pub fn snap_list(ctx: &mut dyn ClsContext, _input: &Bytes) -> Out {
 pub fn snap_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut header = Header::load(ctx)?;
     let mut d = Decoder::new(input);
-    let (name, id) = (name(&mut d)?, d.u64()?);
+    let name = name(&mut d)?;
+    let id = d.u64()?;
     if header.number(SEQ) > id {
         return Err(Errno::ESTALE.into());
     }
@@ -120,7 +122,8 @@ pub fn snap_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 pub fn snap_rename(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut header = Header::load(ctx)?;
     let mut d = Decoder::new(input);
-    let (id, name) = (d.u64()?, name(&mut d)?);
+    let id = d.u64()?;
+    let name = name(&mut d)?;
     header.must_lack(&name)?;
     let snap = header.snaps.iter_mut().find(|s| s.id == id).ok_or(Errno::ENOENT)?;
     snap.name = name;

@@ -106,7 +106,8 @@ fn attach(ctx: &mut dyn ClsContext, mut parent: Parent, overlap: u64, reattach: 
 /// ParentImageSpec, u64 overlap, u8 reattach (optional).
 pub fn parent_attach(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (parent, overlap) = (Parent::decode_spec(&mut d)?, d.u64()?);
+    let parent = Parent::decode_spec(&mut d)?;
+    let overlap = d.u64()?;
     let reattach = !d.is_empty() && d.bool()?;
     attach(ctx, parent, overlap, reattach)
 }

@@ -97,7 +97,8 @@ pub fn get_snapshot_timestamp(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string name, u64 id, namespace (optional).
 pub fn snapshot_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (name, id): (String, SnapId) = (d.string()?, d.get()?);
+    let name: String = d.string()?;
+    let id: SnapId = d.get()?;
     let namespace = if d.is_empty() { SnapNamespace::default() } else { d.get()? };
     if id.0 > SNAP_MAX || namespace.kind == snap_ns::UNKNOWN {
         return Err(Errno::EINVAL.into());
@@ -162,7 +163,8 @@ pub fn snapshot_remove(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64 id, string new name.
 pub fn snapshot_rename(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, name): (SnapId, String) = (d.get()?, d.string()?);
+    let id: SnapId = d.get()?;
+    let name: String = d.string()?;
     if all(ctx)?.iter().any(|s| s.name == name && s.namespace.kind == snap_ns::USER) {
         return Err(Errno::EEXIST.into());
     }
@@ -224,7 +226,8 @@ pub fn get_protection_status(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// u64, u8.
 pub fn set_protection_status(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, status): (SnapId, u8) = (d.get()?, d.u8()?);
+    let id: SnapId = d.get()?;
+    let status: u8 = d.u8()?;
     check_exists(ctx)?;
     require_feature(ctx, feature::LAYERING)?;
     if id == SnapId::HEAD || status >= protection::LAST {

@@ -16,7 +16,8 @@ fn key(id: &str) -> String {
 /// string id, TrashImageSpec.
 pub fn trash_add(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, spec): (String, TrashImage) = (d.string()?, d.get()?);
+    let id: String = d.string()?;
+    let spec: TrashImage = d.get()?;
     if !is_valid_id(&id) {
         return Err(Errno::EINVAL.into());
     }
@@ -52,7 +53,9 @@ pub fn trash_get(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 /// string id, u8 new state, u8 expected state.
 pub fn trash_state_set(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
-    let (id, new, expected) = (d.string()?, d.u8()?, d.u8()?);
+    let id = d.string()?;
+    let new = d.u8()?;
+    let expected = d.u8()?;
     let mut spec: TrashImage = read_key(ctx, &key(&id))?;
     if spec.state == expected {
         spec.state = new;

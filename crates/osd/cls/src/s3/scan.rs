@@ -28,8 +28,11 @@ fn rolled_up(scan: &Scan, key: &Bytes) -> Option<Bytes> {
 }
 
 fn run(ctx: &mut dyn ClsContext, scan: &Scan, budget: &mut usize) -> Result<Found, Errno> {
-    let (mut rows, mut after) = (Vec::<(Bytes, Option<Row>)>::new(), scan.after.clone());
-    let (mut bytes, mut seeks, max) = (0, 0, u64::from(scan.max));
+    let mut rows = Vec::<(Bytes, Option<Row>)>::new();
+    let mut after = scan.after.clone();
+    let mut bytes = 0;
+    let mut seeks = 0;
+    let max = u64::from(scan.max);
     let mut page = if scan.delimiter.is_empty() { max } else { PAGE_MIN };
     loop {
         let limit = page.min(max.saturating_sub(rows.len() as u64)).max(1);
@@ -73,7 +76,8 @@ fn run(ctx: &mut dyn ClsContext, scan: &Scan, budget: &mut usize) -> Result<Foun
 }
 
 pub(super) fn read(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
-    let (Read { position, scans }, layout) = (decode(input)?, layout(ctx)?);
+    let Read { position, scans } = decode(input)?;
+    let layout = layout(ctx)?;
     if layout.is_retired || position >= layout.high {
         return Err(Errno::ESTALE.into());
     }

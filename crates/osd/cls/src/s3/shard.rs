@@ -125,7 +125,8 @@ impl<'a> Shard<'a> {
     }
 
     fn count(&mut self, key: &[u8], stored: &Stored, apply: fn(u64, u64) -> u64) {
-        let (Stored { row, length, .. }, counters) = (stored, &mut self.counters);
+        let Stored { row, length, .. } = stored;
+        let counters = &mut self.counters;
         let size = key.len() + row.value.len() + row.payload.len() + *length as usize;
         counters.rows = apply(counters.rows, 1);
         counters.stored = apply(counters.stored, size as u64);
@@ -182,7 +183,8 @@ impl<'a> Shard<'a> {
             self.freed.extend(units);
             return Ok(());
         }
-        let (time, value) = (self.ctx.now().sec.into(), Bytes::new());
+        let time = self.ctx.now().sec.into();
+        let value = Bytes::new();
         // Its stamp differs, so that no guard takes the garbage for the row that it was.
         let row = Row { stamp: !row.stamp, time, value, objects: 0, bytes: 0, ..row };
         self.has_garbage = true;
@@ -191,7 +193,8 @@ impl<'a> Shard<'a> {
 }
 
 pub(super) fn commit(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
-    let (Commit { name, stamp, adds, expects, changes }, layout) = (decode(input)?, layout(ctx)?);
+    let Commit { name, stamp, adds, expects, changes } = decode(input)?;
+    let layout = layout(ctx)?;
     if layout.is_retired || name >= layout.high {
         return Err(Errno::ESTALE.into());
     } else if layout.split.is_some_and(|split| split.cuts.first().is_some_and(|cut| name >= *cut)) {
@@ -254,7 +257,8 @@ pub(super) fn import(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, C
 }
 
 pub(super) fn reshape(ctx: &mut dyn ClsContext, input: &Bytes) -> Result<Bytes, ClsError> {
-    let (Reshape { layout: new, require }, old) = (decode(input)?, layout(ctx)?);
+    let Reshape { layout: new, require } = decode(input)?;
+    let old = layout(ctx)?;
     if old.generation.checked_add(1) != Some(new.generation) {
         return Err(Errno::ECANCELED.into());
     }

@@ -23,7 +23,8 @@ pub fn unhex(s: &str) -> Bytes {
 }
 /// The pairs of an `omaps` line.
 pub fn many_pairs(prefix: &str, count: &str, value: &str) -> Vec<(Bytes, Bytes)> {
-    let (prefix, value) = (unhex(prefix), unhex(value));
+    let prefix = unhex(prefix);
+    let value = unhex(value);
     let key = |i: usize| Bytes::from([&prefix[..], format!("{i:04}").as_bytes()].concat());
     (0..count.parse().expect("a number")).map(|i| (key(i), value.clone())).collect()
 }

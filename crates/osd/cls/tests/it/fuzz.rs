@@ -69,7 +69,8 @@ fn an_object_map_does_what_a_plain_vector_does() {
         for _ in 0..40 {
             match rng.below(4) {
                 0 => {
-                    let (n, state) = (rng.below(if round < 20 { 70 } else { 40_000 }), rng.below(4) as u8);
+                    let n = rng.below(if round < 20 { 70 } else { 40_000 });
+                    let state = rng.below(4) as u8;
                     let mut input = n.to_le_bytes().to_vec();
                     input.push(state);
                     let ok = o.run("rbd", "object_map_resize", &input.into()).is_ok();
@@ -85,7 +86,9 @@ fn an_object_map_does_what_a_plain_vector_does() {
                 }
                 _ => {
                     let len = plain.len() as u64 + 2;
-                    let (a, b, new) = (rng.below(len), rng.below(len), rng.below(4) as u8);
+                    let a = rng.below(len);
+                    let b = rng.below(len);
+                    let new = rng.below(4) as u8;
                     let old = if rng.below(2) == 0 { None } else { Some(rng.below(4) as u8) };
                     let mut input = [a.to_le_bytes(), b.to_le_bytes()].concat();
                     input.push(new);

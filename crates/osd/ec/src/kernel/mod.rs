@@ -187,7 +187,9 @@ mod tests {
     fn each_kernel_combines_by_the_definition() {
         for seed in 0..300 {
             let rng = &mut Rng::stream(seed, 0);
-            let (columns, rows, len) = (rng.index(7), rng.index(10), length(rng));
+            let columns = rng.index(7);
+            let rows = rng.index(10);
+            let len = length(rng);
             let lengths: Vec<usize> = (0..columns).map(|_| length(rng)).collect();
             let buffers: Vec<Vec<u8>> = lengths.iter().map(|len| random(rng, len + 1)).collect();
             let unaligned: Vec<&[u8]> = buffers.iter().map(|buffer| &buffer[1..]).collect();
@@ -210,8 +212,10 @@ mod tests {
     fn each_kernel_adds_to_the_beginning_only() {
         let rng = &mut Rng::stream(1, 0);
         for factor in 0..=255 {
-            let (len, rest) = (length(rng), length(rng));
-            let (input, before) = (random(rng, len), random(rng, len + rest));
+            let len = length(rng);
+            let rest = length(rng);
+            let input = random(rng, len);
+            let before = random(rng, len + rest);
             let mut expected = before.clone();
             expected.iter_mut().zip(&input).for_each(|(sum, byte)| *sum ^= mul_bitwise(*byte, factor));
             for kernel in Kernel::available() {

@@ -57,7 +57,9 @@ pub(super) mod gfni {
         let mut matrices = [0; 256];
         let mut at = 0;
         while at < 256 * 64 {
-            let (factor, output_bit, input_bit) = (at / 64, at / 8 % 8, at % 8);
+            let factor = at / 64;
+            let output_bit = at / 8 % 8;
+            let input_bit = at % 8;
             let bit = (mul_bitwise(factor as u8, 1 << input_bit) >> output_bit) & 1;
             matrices[factor] |= (bit as u64) << ((7 - output_bit) * 8 + input_bit);
             at += 1;

@@ -89,8 +89,10 @@ impl Plan {
                 .filter(|n| *n >= least)
                 .ok_or_else(|| (Errno::EINVAL, format!("'{name}' must be a number of at least {least}"))),
         };
-        let (count, mut block) = (arg("count", 1 << 30, 1)?, arg("size", 4 << 20, 1)?);
-        let (object_size, objects) = (arg("object_size", 0, 0)?, arg("object_num", 0, 0)?);
+        let count = arg("count", 1 << 30, 1)?;
+        let mut block = arg("size", 4 << 20, 1)?;
+        let object_size = arg("object_size", 0, 0)?;
+        let objects = arg("object_num", 0, 0)?;
         limits.check(count, block).map_err(|why| (Errno::EINVAL, why))?;
         if object_size > 0 {
             block = block.min(object_size);
@@ -101,7 +103,8 @@ impl Plan {
         let needed = objects.saturating_mul((blocks * block).div_ceil(UNIT_BYTES).saturating_mul(UNIT_BYTES));
         // Clients must not find the OSD full because of it.
         if needed > free_bytes / 2 {
-            let (needed, free) = (byte_u(needed), byte_u(free_bytes));
+            let needed = byte_u(needed);
+            let free = byte_u(free_bytes);
             return Err((
                 Errno::ENOSPC,
                 format!("the bench needs {needed}: more than half of the free {free}"),

@@ -108,7 +108,8 @@ proptest! {
         // are not refused early.
         let nop = || OsdOp::extent_op(OpCode::ZERO, 1 << 20, 1, Bytes::new());
         let ops: Vec<OsdOp> = ops.into_iter().map(|o| { let f = o.flags | OpFlags::FAILOK; o.with_flags(f) }).collect();
-        let (mut one, mut all) = (start(), start());
+        let mut one = start();
+        let mut all = start();
         let mut vector = ops.clone();
         vector.push(nop());
         let whole = all.run("o", &vector);

@@ -152,7 +152,9 @@ fn a_lost_client_blocks_until_its_watch_expires_and_is_persistently_removed() {
     let obc = crate::load_object_context(&h.store, h.coll, &oid).unwrap();
     let mut version = h.version;
     version.version += 1;
-    let (limits, mut id, mut random) = (crate::Limits::default(), 1, |_: &mut [u8]| {});
+    let limits = crate::Limits::default();
+    let mut id = 1;
+    let mut random = |_: &mut [u8]| {};
     let registry = crate::watch::WatchRegistry::new();
     let snapc = types::SnapContext { seq: obc.snapset.seq, snaps: vec![] };
     let mut env = crate::OpEnv {

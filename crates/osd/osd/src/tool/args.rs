@@ -105,7 +105,8 @@ impl Args {
 
     /// The collection of `--pgid`, which the store must have.
     pub(super) fn collection(&self, store: &dyn ObjectStore) -> anyhow::Result<SpgId> {
-        let (pgid, stored) = (self.pgid.context("this needs --pgid")?, pg::stored_pgs(store));
+        let pgid = self.pgid.context("this needs --pgid")?;
+        let stored = pg::stored_pgs(store);
         let same_pg = stored.iter().find(|other| other.pg == pgid.pg);
         let hint = same_pg.map(|other| format!("; this OSD has {other}")).unwrap_or_default();
         ensure!(stored.contains(&pgid), "PG '{pgid}' not found{hint}");

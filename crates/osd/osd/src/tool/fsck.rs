@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 /// Prints the store's faults, and answers them.
 fn check(args: &Args, deep: bool) -> anyhow::Result<Vec<Fault>> {
-    let (terminal, mut shown) = (say::Progress::start(), Instant::now());
+    let terminal = say::Progress::start();
+    let mut shown = Instant::now();
     let mut show = |p: Progress| {
         if shown.elapsed() >= Duration::from_secs(1) {
             shown = Instant::now();

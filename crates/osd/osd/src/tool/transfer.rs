@@ -180,7 +180,8 @@ fn copy_records(reader: &mut ExportReader<impl Read>, osd: &mut WritableOsd) -> 
     let mut progress = Progress::new(reader.header().info.counters.num_objects);
     let (mut import, first) = Import::begin(reader.header().clone());
     osd.queue(first)?;
-    let (mut txn, mut batched) = (Transaction::new(), 0);
+    let mut txn = Transaction::new();
+    let mut batched = 0;
     loop {
         let record = reader.read()?;
         let is_last = record == Record::End;

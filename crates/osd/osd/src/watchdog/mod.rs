@@ -77,7 +77,8 @@ impl Watchdog {
     ) {
         let mut deadline = Deadline::default();
         let mut session: Option<Rc<Session>> = None;
-        let (mut was_stalled, mut reports_left) = (false, 0);
+        let mut was_stalled = false;
+        let mut reports_left = 0;
         while !events.is_closed() {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
             let timeout = self.settings().timeout;

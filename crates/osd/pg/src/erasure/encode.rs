@@ -170,8 +170,10 @@ impl DataChange {
     }
 
     fn shard_ops(&self, patch: Patch, (old_size, size): (u64, u64)) -> Vec<TxnOp> {
-        let (coll, oid) = (self.coll, || self.oid.clone());
-        let (mut ops, mut reached) = (Vec::new(), old_size);
+        let coll = self.coll;
+        let oid = || self.oid.clone();
+        let mut ops = Vec::new();
+        let mut reached = old_size;
         for (off, fill) in patch.0 {
             match fill {
                 Fill::Data(data) => {
@@ -279,14 +281,16 @@ mod tests {
     }
     /// Changes the shards of `object`. Answers those that were read, and those that were written.
     fn change(s: &Striping, object: &mut Vec<u8>, mut ops: Vec<TxnOp>) -> [BTreeSet<usize>; 2] {
-        let (mut shards, mut old) = (all_shards(s, object), Shards::default());
+        let mut shards = all_shards(s, object);
+        let mut old = Shards::default();
         old.size = object.len() as u64;
         apply(object, &ops);
         let change = DataChange::take(&mut ops).unwrap();
         if change.base.is_none() {
             old.size = 0;
         }
-        let (coder, mut read) = (Coder { striping: s, forgets_old_data: false }, BTreeSet::new());
+        let coder = Coder { striping: s, forgets_old_data: false };
+        let mut read = BTreeSet::new();
         let coded = change.encode(coder, &mut old).unwrap_or_else(|| {
             for (shard, range) in std::mem::take(&mut old.wanted) {
                 read.insert(shard);
@@ -313,10 +317,13 @@ mod tests {
     fn any_changes_leave_the_shards_that_encoding_the_whole_object_gives() {
         let mut rng = Rng::new(43);
         for (k, m) in [(2, 1), (2, 2), (4, 2), (5, 1), (8, 3)] {
-            let (s, mut object) = (striping(k, m, 8), Vec::new());
+            let s = striping(k, m, 8);
+            let mut object = Vec::new();
             for _ in 0..1000 {
                 let op = |rng: &mut Rng| {
-                    let (coll, oid, off) = (COLL, HObject::MIN, rng.below(150));
+                    let coll = COLL;
+                    let oid = HObject::MIN;
+                    let off = rng.below(150);
                     let len = if rng.chance(500) { rng.below(10) } else { rng.below(100) };
                     match rng.below(10) {
                         0 => TxnOp::Truncate { coll, oid, size: off },

@@ -80,7 +80,8 @@ mod tests {
     fn one_wrong_byte_is_found_in_any_shard_and_named_with_two_parities() {
         let mut rng = rng::Rng::new(7);
         for (k, m) in [(2, 1), (2, 2), (4, 2), (5, 3)] {
-            let (s, mut object) = (striping(k, m, 4096), vec![0; 50_000]);
+            let s = striping(k, m, 4096);
+            let mut object = vec![0; 50_000];
             rng.fill(&mut object);
             let mut shards: Vec<Vec<u8>> = s.split(0, &object.into()).into_iter().map(Vec::from).collect();
             let inputs: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
@@ -96,7 +97,8 @@ mod tests {
                 check(&s, &digests.iter().map(|digest| &digest[..]).enumerate().collect::<Vec<_>>())
             };
             for shard in s.shards().cycle().take(50) {
-                let (at, seed) = (rng.index(shards[shard].len()), rng.next_u64() as u32);
+                let at = rng.index(shards[shard].len());
+                let seed = rng.next_u64() as u32;
                 assert_eq!(judge(&shards, seed), ParityCheck::Consistent);
                 shards[shard][at] ^= 4;
                 let expected = if m > 1 { ParityCheck::Wrong(shard) } else { ParityCheck::Undecided };

@@ -110,7 +110,8 @@ impl Pg {
             let reads = &mut self.primary.shard_reads;
             reads.last_id += 1;
             let request = ShardRead { id: reads.last_id, ..request };
-            let (weak, waiter) = (Rc::downgrade(gather), waiter.clone());
+            let weak = Rc::downgrade(gather);
+            let waiter = waiter.clone();
             reads
                 .open
                 .insert(request.id, OpenRead { source, request: request.clone(), gather: weak, waiter });
@@ -128,7 +129,8 @@ impl Pg {
     }
 
     fn plan_reads(&self, gather: &Gather, waiter: &Waiter) -> Option<Vec<(Member, ShardRead)>> {
-        let (striping, for_client) = (self.backend.striping()?, *waiter != Waiter::Recovery);
+        let striping = self.backend.striping()?;
+        let for_client = *waiter != Waiter::Recovery;
         let mut requests = Vec::new();
         for shards in &gather.objects {
             let plan =

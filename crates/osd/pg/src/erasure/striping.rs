@@ -42,7 +42,8 @@ impl Striping {
     /// The size of a shard whose object has `size` bytes.
     pub fn shard_size(&self, shard: usize, size: u64) -> u64 {
         let before = if shard < self.k { shard as u64 * self.chunk_bytes } else { 0 };
-        let (stripes, rest) = (size / self.stripe_bytes(), size % self.stripe_bytes());
+        let stripes = size / self.stripe_bytes();
+        let rest = size % self.stripe_bytes();
         stripes * self.chunk_bytes + rest.saturating_sub(before).min(self.chunk_bytes)
     }
     /// The part of a data shard that holds bytes of this range of the object.
@@ -107,10 +108,12 @@ pub(super) mod tests {
 
     #[test]
     fn any_range_is_split_and_joined_again() {
-        let (s, object) = (striping(3, 1, 4), Bytes::from_iter(0..40));
+        let s = striping(3, 1, 4);
+        let object = Bytes::from_iter(0..40);
         let whole = s.split(0, &object);
         for (start, end) in (0..40).flat_map(|start| (start..=40).map(move |end| (start, end))) {
-            let (range, bytes) = (start as u64..end as u64, object.slice(start..end));
+            let range = start as u64..end as u64;
+            let bytes = object.slice(start..end);
             let parts = s.split(range.start, &bytes);
             for (shard, part) in parts.iter().enumerate() {
                 let within = s.shard_range(shard, &range);

@@ -135,7 +135,8 @@ impl Protection<'_> {
             return self.set_parts_aside(oid, stat.size, &mut own);
         };
         self.record.name.stashes += 1;
-        let (src, dst) = (oid.clone(), self.record.name.object(self.record.name.stashes));
+        let src = oid.clone();
+        let dst = self.record.name.object(self.record.name.stashes);
         self.record.ops.push(TxnOp::Rename { coll, src: dst.clone(), dst: src.clone() });
         // A rename takes no space, so a full OSD can delete.
         self.ops.push(match replaced_at {
@@ -146,7 +147,9 @@ impl Protection<'_> {
 
     fn set_parts_aside(&mut self, oid: &HObject, size: u64, ops: &mut dyn Iterator<Item = &TxnOp>) {
         let coll = self.coll;
-        let (mut ranges, mut names, mut resizes) = (IntervalSet::new(), BTreeSet::new(), false);
+        let mut ranges = IntervalSet::new();
+        let mut names = BTreeSet::new();
+        let mut resizes = false;
         for op in ops {
             let (start, end) = match op {
                 TxnOp::Write { off, data, .. } => (*off, off + data.len() as u64),
@@ -167,7 +170,8 @@ impl Protection<'_> {
         }
         self.record.ops.extend(resizes.then(|| TxnOp::Truncate { coll, oid: oid.clone(), size }));
         for (off, len) in ranges.iter() {
-            let (record, at) = (self.record.name.object(0), self.packed);
+            let record = self.record.name.object(0);
+            let at = self.packed;
             let copy = |src: &HObject, src_off, dst: &HObject, dst_off| TxnOp::CloneRange {
                 coll,
                 src: src.clone(),
@@ -201,7 +205,8 @@ pub(crate) fn protect(
     let Some(last) = entries.last().filter(|_| !txn.is_empty()) else { return (txn, None) };
     let name =
         UndoName { after: after.unwrap_or_default(), version: last.version, hash: last.oid.hash, stashes: 0 };
-    let (ops, record) = (Vec::with_capacity(txn.ops.len() + 4), UndoRecord { name, ops: Vec::new() });
+    let ops = Vec::with_capacity(txn.ops.len() + 4);
+    let record = UndoRecord { name, ops: Vec::new() };
     let mut p = Protection { store, coll, ops, record, packed: 0 };
     let mut seen = BTreeSet::new();
     for (at, op) in txn.ops.iter().enumerate() {
@@ -211,7 +216,8 @@ pub(crate) fn protect(
         p.ops.push(op.clone());
     }
     let value = after.map_or_else(Bytes::new, |_| denc::to_bytes(&p.record, Features::ALL));
-    let (oid, name) = (p.record.name.object(0), Bytes::from_static(RECORD_ATTR));
+    let oid = p.record.name.object(0);
+    let name = Bytes::from_static(RECORD_ATTR);
     p.ops.push(TxnOp::SetAttr { coll, oid, name, value });
     (Transaction { ops: p.ops, ..txn }, Some(p.record.name))
 }

@@ -67,7 +67,8 @@ impl Pg {
 
     /// Compares the next family, and starts to copy it. False when that must wait.
     fn next_family(&mut self, ctx: &mut PgCtx<'_>, peer: Member) -> bool {
-        let (coll, scan_max) = (self.coll, self.cfg.backfill_scan_max);
+        let coll = self.coll;
+        let scan_max = self.cfg.backfill_scan_max;
         let t = self.target(peer);
         if t.finish.is_some() || t.fetch.as_ref().is_some_and(Fetch::is_pending) {
             return false;
@@ -86,7 +87,8 @@ impl Pg {
             self.target(peer).paid_families = EQUAL_FAMILIES;
         }
         let t = self.target(peer);
-        let (started, mut fetch) = (t.started.clone(), t.fetch.take().unwrap_or_else(|| Fetch::new(coll)));
+        let started = t.started.clone();
+        let mut fetch = t.fetch.take().unwrap_or_else(|| Fetch::new(coll));
         let next_remote = t.remote.front().map(|(o, _)| o.head());
         let store = &*ctx.store;
         let mut local = match attempt(store, &mut fetch, || self.list_versions(store, &started, 1)) {
@@ -194,7 +196,8 @@ impl Pg {
     /// latter anew.
     fn swept(&mut self, ctx: &mut PgCtx<'_>, peer: Member, reply: ScanReply, mut fetch: Fetch) {
         let t = self.target(peer);
-        let (started, done) = (t.started.clone(), t.done.clone());
+        let started = t.started.clone();
+        let done = t.done.clone();
         let store = &*ctx.store;
         let is_old = |(oid, theirs): &&(HObject, EVersion)| {
             oid.head() > started
@@ -278,7 +281,8 @@ impl Pg {
     /// Families at the front that are sent: the target's `last_backfill` moves.
     fn backfill_advance(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
         let t = self.target(peer);
-        let (mut done, mut remove) = (Vec::new(), Vec::new());
+        let mut done = Vec::new();
+        let mut remove = Vec::new();
         while t.copying.front().is_some_and(|c| c.todo.is_empty()) {
             let c = t.copying.pop_front().expect("just seen");
             done.push(c.head);
@@ -305,7 +309,8 @@ impl Pg {
     }
     fn progress(&mut self, last_backfill: HObject, remove: Vec<HObject>) -> BackfillProgress {
         self.primary.next_seq += 1;
-        let (seq, counters) = (self.primary.next_seq, self.info.counters.clone());
+        let seq = self.primary.next_seq;
+        let counters = self.info.counters.clone();
         BackfillProgress { last_backfill, remove, seq, counters, missing: Missing::default() }
     }
 

@@ -128,7 +128,8 @@ impl Pg {
     fn next_to_recover(&mut self, ctx: &mut PgCtx<'_>) -> Option<HObject> {
         let waits =
             |o: &&HObject| !self.primary.recovering.contains_key(o) && !self.primary.unfound.contains(o);
-        let (mut next, mut unfound) = (None, Vec::new());
+        let mut next = None;
+        let mut unfound = Vec::new();
         // Nothing comes here while there is no room, and what is not here cannot be sent on.
         if !self.is_out_of_space(self.whoami, false) {
             for oid in self.missing.iter().map(|(o, _)| o).filter(waits) {

@@ -124,7 +124,8 @@ impl Pg {
         if let Some(request) = self.jobs.primary_request.as_mut().filter(|r| r.last_reply.granted != granted)
         {
             request.last_reply.granted = granted;
-            let (to, reply) = (request.from, request.last_reply.clone());
+            let to = request.from;
+            let reply = request.last_reply.clone();
             self.send(ctx, to, PgMsg::ReserveReply(reply));
         }
     }

@@ -21,7 +21,8 @@ impl Pg {
             return true;
         }
         for _ in 0..STEPS_PER_EVENT {
-            let (store, coll) = (&*ctx.store, self.coll);
+            let store = &*ctx.store;
+            let coll = self.coll;
             let fetch = self.snap_index.fetch.get_or_insert_with(|| Fetch::new(coll));
             if fetch.is_pending() {
                 break;

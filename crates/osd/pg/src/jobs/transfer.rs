@@ -43,7 +43,8 @@ impl Pg {
     pub(crate) fn send_pieces(&mut self, ctx: &mut PgCtx<'_>) -> bool {
         let mut affordable = true;
         for (key, mut piece) in std::mem::take(&mut self.primary.transfers.due) {
-            let (oid, peer) = (&key.0, key.1);
+            let oid = &key.0;
+            let peer = key.1;
             let Some((version, sent)) = self.position(oid, peer, &piece.kind) else { continue };
             let (job, urgent) = match piece.kind {
                 Transfer::Backfill => (Job::Backfill, self.holds_up_clients(peer)),
@@ -245,7 +246,8 @@ impl Pg {
             omap_done: p.omap_done,
             started: p.data_off > 0 || p.omap_after.is_some() || p.omap_done,
         };
-        let (store, max_bytes) = (&*ctx.store, p.max_bytes.min(PULL_BYTES_MAX));
+        let store = &*ctx.store;
+        let max_bytes = p.max_bytes.min(PULL_BYTES_MAX);
         let msg = match attempt(store, fetch, || self.read_piece(store, &p.oid, p.version, sent, max_bytes)) {
             None => return false,
             Some(Ok((push, _))) => {
@@ -317,7 +319,8 @@ impl Pg {
     fn piece_transaction(&self, store: &dyn ObjectStore, p: &Push) -> Transaction {
         let coll = self.coll;
         let mut txn = Transaction { space_reserved: true, ..Transaction::new() };
-        let (whole, temp) = (p.first && p.last, temp_object(self.pgid, &p.oid));
+        let whole = p.first && p.last;
+        let temp = temp_object(self.pgid, &p.oid);
         if p.first && (!whole || self.incoming.contains_key(&p.oid)) {
             txn.push(TxnOp::Remove { coll, oid: temp.clone() });
         }

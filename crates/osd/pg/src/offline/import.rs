@@ -76,7 +76,8 @@ impl Import {
     }
 
     fn start_object(&mut self, start: ObjectStart, txn: &mut Transaction) {
-        let (coll, oid) = (self.coll, start.oid);
+        let coll = self.coll;
+        let oid = start.oid;
         txn.push(TxnOp::Touch { coll, oid: oid.clone() });
         if start.size > 0 {
             txn.push(TxnOp::Truncate { coll, oid: oid.clone(), size: start.size });

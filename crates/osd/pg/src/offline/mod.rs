@@ -47,7 +47,8 @@ impl StoredPg {
             return Err(PgError::BadMeta(pgid));
         }
         let placement = stored.placement();
-        let (epoch, info) = (stored.epoch, stored.info);
+        let epoch = stored.epoch;
+        let info = stored.info;
         Ok(StoredPg { epoch, info, placement, past: rest.past, log: rest.log, missing: rest.missing })
     }
 
@@ -59,8 +60,10 @@ impl StoredPg {
     /// The header of its export. `pg_num` is the pool's in [`StoredPg::epoch`].
     pub fn header(&self, store: &dyn ObjectStore, cluster: Fsid, osd: OsdId, pg_num: u32) -> Header {
         let Placement { up, up_primary, acting, acting_primary } = self.placement.clone();
-        let (level, epoch) = (store.level().number(), self.epoch);
-        let (info, past) = (self.info.clone(), self.past.clone());
+        let level = store.level().number();
+        let epoch = self.epoch;
+        let info = self.info.clone();
+        let past = self.past.clone();
         Header { cluster, osd, level, epoch, pg_num, info, past, up, acting, up_primary, acting_primary }
     }
 
@@ -79,7 +82,8 @@ impl StoredPg {
     /// The change after which no primary takes this copy for data, until it has been backfilled.
     pub fn mark_incomplete(mut self) -> Transaction {
         self.info.last_backfill = HObject::MIN;
-        let (mut meta, mut txn) = (MetaDelta::default(), Transaction::new());
+        let mut meta = MetaDelta::default();
+        let mut txn = Transaction::new();
         meta.missing_diff(&self.missing, &Missing::default());
         self.save(meta, &mut txn);
         txn

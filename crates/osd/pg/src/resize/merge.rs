@@ -141,7 +141,9 @@ impl Pg {
         for (oid, item) in a.missing.iter().chain(b.missing.iter()) {
             self.missing.set(oid.clone(), item.clone());
         }
-        let (info, a, b) = (&mut self.info, &a.info, &b.info);
+        let info = &mut self.info;
+        let a = &a.info;
+        let b = &b.info;
         (info.last_update, info.log_tail) = (head, head);
         info.last_user_version = a.last_user_version.max(b.last_user_version);
         info.last_epoch_started = info.history.last_epoch_started;

@@ -29,7 +29,8 @@ impl Pg {
         self.prepare_resize(ctx)?;
         let pg_num = map.pool(self.pgid.pg.pool).map_or(1, |p| p.pg_num);
         let span = |init: &PgInit| 1u64 << (32 - split_bits(init.pgid.pg.seed, pg_num));
-        let (whole, mut given) = (parts.iter().map(span).sum(), 0);
+        let whole = parts.iter().map(span).sum();
+        let mut given = 0;
         let mut pgs = Vec::new();
         for init in parts {
             let from = given;
@@ -94,7 +95,8 @@ impl Pg {
 
 /// The log of the hashes that `owns` names, trimmed up to `trim_to`. Dups without a hash are all kept.
 pub(super) fn restrict(log: &PgLog, trim_to: EVersion, owns: impl Fn(u32) -> bool) -> PgLog {
-    let (mut tail, mut entries) = (log.tail(), Vec::new());
+    let mut tail = log.tail();
+    let mut entries = Vec::new();
     let mut dups: Vec<_> = log.dups().filter(|d| d.hash.is_none_or(&owns)).cloned().collect();
     for e in log.entries() {
         if e.version <= trim_to {

@@ -41,7 +41,8 @@ fn logs_that_diverge_at_an_object_of_another_part_still_meet() {
     let odd = |hash: u32| hash % 2 == 1;
     let mut stale = restrict(&log_of(&[(1, 1, 1), (1, 2, 0), (1, 3, 3)]), EVersion::ZERO, odd);
     let best = restrict(&log_of(&[(1, 1, 1), (1, 2, 0), (2, 3, 5), (2, 4, 2)]), EVersion::new(1, 2), odd);
-    let (entries, mut missing) = (best.entries().cloned().collect::<Vec<_>>(), Missing::default());
+    let entries = best.entries().cloned().collect::<Vec<_>>();
+    let mut missing = Missing::default();
     let merged = merge_log(&mut stale, &mut missing, &HObject::MAX, best.tail(), &entries).unwrap();
     assert_eq!((merged.common, merged.remove), (EVersion::new(1, 2), vec![object(3)]));
     assert_eq!(missing.iter().map(|(oid, _)| oid.hash).collect::<Vec<_>>(), [5]);

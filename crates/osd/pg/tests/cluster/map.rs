@@ -48,7 +48,8 @@ impl ClusterMap for Map {
                 (0..self.size as i32).map(|shard| first(shard).copied().unwrap_or(OsdId::NONE)).collect()
             };
             let first = |osds: &[OsdId]| osds.iter().copied().find(|o| *o != OsdId::NONE);
-            let (up, temp) = (at(&self.crush), at(&self.temp));
+            let up = at(&self.crush);
+            let temp = at(&self.temp);
             let acting = if first(&temp).is_none() { up.clone() } else { temp };
             return Placement { up_primary: first(&up), up, acting_primary: first(&acting), acting };
         }

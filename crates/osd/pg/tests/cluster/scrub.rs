@@ -86,7 +86,8 @@ impl Cluster {
             snapc: Default::default(),
         };
         for n in 0..3 {
-            let (first, map) = (Epoch(1), Arc::new(c.map.clone()));
+            let first = Epoch(1);
+            let map = Arc::new(c.map.clone());
             let history = PgHistory {
                 epoch_created: first,
                 same_interval_since: first,
@@ -104,7 +105,8 @@ impl Cluster {
     }
 
     fn with(&mut self, n: usize, f: impl FnOnce(&mut Option<Pg>, &mut PgCtx<'_>)) {
-        let (Node { pg, store, scrubs, tokens }, mut out) = (&mut self.nodes[n], Vec::new());
+        let Node { pg, store, scrubs, tokens } = &mut self.nodes[n];
+        let mut out = Vec::new();
         f(
             pg,
             &mut PgCtx {

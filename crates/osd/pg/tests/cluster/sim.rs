@@ -209,7 +209,8 @@ impl Sim {
         let rng = &mut self.rng;
         let r = {
             let mut random = || rng.next_u64();
-            let (mut leases, mut space) = (Leases::off(), SpaceReservations::off());
+            let mut leases = Leases::off();
+            let mut space = SpaceReservations::off();
             let mut ctx = PgCtx {
                 now: Utime::from_nanos(self.now * 1_000_000),
                 mono: std::time::Duration::from_millis(self.now),
@@ -245,10 +246,12 @@ impl Sim {
         self.wake_jobs(n);
     }
     fn effect(&mut self, n: usize, e: PgEffect) {
-        let (me, pgid) = (OsdId(n as i32), self.pgid(n));
+        let me = OsdId(n as i32);
+        let pgid = self.pgid(n);
         match e {
             PgEffect::SendToPeer { peer: Member { osd, shard }, epoch, msg } => {
-                let (pgid, from) = (self.pgid(osd.0 as usize), pgid.shard);
+                let from = pgid.shard;
+                let pgid = self.pgid(osd.0 as usize);
                 assert_eq!(pgid.shard, shard);
                 if self.trace {
                     eprintln!("  {} osd.{n} -> osd.{} e{epoch} {msg:?}", self.now, osd.0);
@@ -550,7 +553,8 @@ impl Sim {
             ClientRequest::Read => vec![OsdOp::read(0, 0)],
         };
         if matches!(request, ClientRequest::Append(_)) && self.o.erasure.is_none() {
-            let (k, v) = (format!("k{}", self.rng.below(300)), vec![1u8; 60]);
+            let k = format!("k{}", self.rng.below(300));
+            let v = vec![1u8; 60];
             let pairs: BTreeMap<Bytes, Bytes> = [(Bytes::from(k), Bytes::from(v))].into();
             ops.push(
                 OsdOp::new(OpCode::OMAP_SET_VALS).with_data(denc::to_bytes(&pairs, denc::Features::ALL)),
@@ -593,7 +597,8 @@ impl Sim {
         if e >= self.newest() {
             return;
         }
-        let (old, new) = (self.map(e), self.map(e.next()));
+        let old = self.map(e);
+        let new = self.map(e.next());
         self.clients[c].epoch = e.next();
         let pool = |m: &Map| m.pool(PoolId(1));
         let changed = pg::info::is_new_interval(
@@ -757,7 +762,8 @@ impl Sim {
                 }
             }
             8 if self.o.remap => {
-                let (a, b) = (self.rng.below(self.o.osds as u64), self.rng.below(self.o.osds as u64));
+                let a = self.rng.below(self.o.osds as u64);
+                let b = self.rng.below(self.o.osds as u64);
                 self.pending.crush.swap(a as usize, b as usize);
             }
             9 if self.o.corrupt => {
@@ -946,7 +952,8 @@ impl Sim {
 
 type Contents = (Bytes, Vec<(Bytes, Bytes)>, Vec<(Bytes, Bytes)>);
 fn contents(s: &CrashStore) -> BTreeMap<HObject, Contents> {
-    let (coll, mut out) = (s.collections()[0], BTreeMap::new());
+    let coll = s.collections()[0];
+    let mut out = BTreeMap::new();
     for o in s.list(coll, &HObject::MIN, 100_000).unwrap() {
         if o.pool != PoolId(1) || o.name.is_empty() {
             assert!(!o.name.starts_with(b"recovering"), "a piece was left behind: {o}");

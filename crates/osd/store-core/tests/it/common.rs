@@ -297,7 +297,8 @@ pub fn random_txn(rng: &mut Rng, model: &Model) -> Transaction {
                 one(TxnOp::OmapRm { coll, oid, keys })
             }
             29 | 30 => {
-                let (a, b) = (omap_key(rng), omap_key(rng));
+                let a = omap_key(rng);
+                let b = omap_key(rng);
                 one(TxnOp::OmapRmRange { coll, oid, first: a.clone().min(b.clone()), last: a.max(b) })
             }
             31 => one(TxnOp::OmapClear { coll, oid }),

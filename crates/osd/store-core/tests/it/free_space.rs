@@ -17,7 +17,8 @@ fn growth(rng: &mut Rng, most: u64) -> Option<Transaction> {
     if len + 2 * 4096 > most {
         return None;
     }
-    let (coll, oid) = (pg(0), object(rng.below(OBJECTS)));
+    let coll = pg(0);
+    let oid = object(rng.below(OBJECTS));
     let mut ops = vec![TxnOp::Write { coll, oid: oid.clone(), off, data: noise(rng, len) }];
     // With it goes a record, as PGs have them.
     let key = Bytes::from(format!("{:08}", rng.below(3000)));
@@ -45,7 +46,8 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
         for round in 0..3 {
             // Up to the brim, however the writes fall.
             let mut refusals = 0;
-            let (mut taken, mut writes) = (0, 0);
+            let mut taken = 0;
+            let mut writes = 0;
             while refusals < 12 {
                 let remaining = w.store.statfs().available;
                 match growth(&mut rng, remaining) {

@@ -20,7 +20,8 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
             w = w.raised(&mut rng);
         }
         for part in 0..6 {
-            let (coll, oid) = (pg((part % 2) as u32), object(part));
+            let coll = pg((part % 2) as u32);
+            let oid = object(part);
             let mut t = Transaction::new();
             if grow {
                 let pairs = (0..500)
@@ -77,7 +78,9 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
 #[test]
 fn decoded_xattrs_are_kept_until_these_or_the_name_change() {
     let mut w = World::new(64 << 20, 2 << 20, small_config());
-    let (coll, oid, name) = (pg(0), object(1), Bytes::from_static(b"_"));
+    let coll = pg(0);
+    let oid = object(1);
+    let name = Bytes::from_static(b"_");
     let mut survives = |op: TxnOp| {
         let touch = TxnOp::Touch { coll, oid: oid.clone() };
         w.queue(Transaction { ops: vec![touch.clone()], ..Transaction::new() }).unwrap();

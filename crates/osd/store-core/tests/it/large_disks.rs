@@ -79,7 +79,8 @@ fn prepared_transactions_reads_and_checkpoints_never_wait_for_the_device() {
             // Alone, since a clone's ops depend on those before; and no PG copies ranges.
             txn.ops.truncate(1);
             txn.ops.retain(|op| !matches!(op, TxnOp::CloneRange { .. } | TxnOp::RemoveColl { .. }));
-            let (mut fetch, mut whole) = (Fetch::new(pg(0)), txn.clone());
+            let mut fetch = Fetch::new(pg(0));
+            let mut whole = txn.clone();
             whole.push(crate::common::counter_op(0));
             missed += w.fetch(&mut fetch, &mut rng, |s| s.prepare(&whole)).1 - 1;
             w.queue(txn).unwrap();
@@ -104,10 +105,12 @@ fn a_fetched_unit_is_not_served_after_it_was_overwritten_even_with_the_same_chec
         let body = noise(&mut rng, 4092);
         Bytes::from([&body[..], &crc32c::crc32c(&body).to_le_bytes()].concat())
     };
-    let (old, new) = (sealed(), sealed());
+    let old = sealed();
+    let new = sealed();
     w.queue(write(1, 0, old.clone())).unwrap();
     go_cold(&mut w, &mut rng);
-    let (mut fetch, home) = (Fetch::new(pg(0)), w.store.locate(pg(0), &object(1)).unwrap().data);
+    let mut fetch = Fetch::new(pg(0));
+    let home = w.store.locate(pg(0), &object(1)).unwrap().data;
     assert_eq!(w.fetch(&mut fetch, &mut rng, |s| s.read(pg(0), &object(1), 0, 4096)), (Ok(old), 2));
     w.queue(write(1, 0, new.clone())).unwrap();
     w.checkpoint(&mut rng);
@@ -257,8 +260,10 @@ fn a_flipped_bit_in_any_unit_is_found_and_only_data_is_not_repaired() {
         w.queue(vec![TxnOp::OmapSet { coll: pg(0), oid: object(n), pairs }].into()).unwrap();
     }
     w.checkpoint(&mut rng);
-    let (whole, index_bytes) = (w.dev.clone(), w.store.statfs());
-    let (mut data, mut repaired) = (0, 0);
+    let whole = w.dev.clone();
+    let index_bytes = w.store.statfs();
+    let mut data = 0;
+    let mut repaired = 0;
     for off in (0..8 * MIB).step_by(4096) {
         if whole.read_at(Dev::Data, off, 4096).unwrap().iter().all(|b| *b == 0) {
             continue;

@@ -13,7 +13,8 @@ fn a_journal_of_single_writes_never_hurries_its_checkpoints() {
         World::new(256 << 20, 16 << 20, StoreConfig::default()).raised(&mut rng);
     let mut checkpoints = 0;
     for n in 0..6000 {
-        let (oid, off) = (object(rng.below(16)), rng.below(1024) * 4096);
+        let oid = object(rng.below(16));
+        let off = rng.below(1024) * 4096;
         let write = TxnOp::Write { coll: pg(0), oid, off, data: noise(&mut rng, 4096) };
         store.queue(vec![write].into(), CommitToken(n)).unwrap();
         let record = store.poll_record().expect("no commit waits for a checkpoint");

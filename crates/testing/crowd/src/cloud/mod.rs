@@ -84,7 +84,8 @@ async fn page_time<R: Resource>(api: &Api, filter: Query<'_>, is_first: bool) ->
 
 /// Waits until a counter has reached a number.
 async fn reach(what: &str, counter: impl Fn() -> usize, target: usize) -> anyhow::Result<()> {
-    let (mut last, mut since) = (counter(), Instant::now());
+    let mut last = counter();
+    let mut since = Instant::now();
     while last < target {
         tokio::time::sleep(POLL_INTERVAL).await;
         if counter() != last {
@@ -152,7 +153,8 @@ impl Crowd {
     }
 
     async fn batch(&mut self) -> anyhow::Result<Value> {
-        let (project, count) = (self.admin.new_project(self.projects).await?, SERVERS_PER_PROJECT - SAMPLES);
+        let project = self.admin.new_project(self.projects).await?;
+        let count = SERVERS_PER_PROJECT - SAMPLES;
         let ms = timed(project.create(count)).await?;
         (self.projects, self.servers, self.last) = (self.projects + 1, self.servers + count, Some(project));
         self.running(self.servers).await?;
@@ -160,7 +162,8 @@ impl Crowd {
     }
 
     async fn singles(&mut self) -> anyhow::Result<Value> {
-        let (project, mut times) = (self.last.as_ref().context("no batch came before")?, Vec::new());
+        let project = self.last.as_ref().context("no batch came before")?;
+        let mut times = Vec::new();
         for _ in 0..SAMPLES {
             times.push(timed(project.create(1)).await?);
             self.servers += 1;

@@ -32,7 +32,8 @@ impl Client {
         }
         let [handle, _] = call.handles();
         let Some(inode) = self.inodes.get(&handle.ino) else { return self.request(id, call) };
-        let (issued, size) = (self.issued(inode), inode.attributes.size);
+        let issued = self.issued(inode);
+        let size = inode.attributes.size;
         let as_linux = issued.when(self.is_like_linux);
         match call {
             // With expired caps, a request would race the client's own dirty attributes.
@@ -73,7 +74,8 @@ impl Client {
 
     fn buffer(&mut self, id: CallId, handle: Handle, bit: Caps, change: impl FnOnce(&mut Inode)) {
         let snap_seq = self.realms.context(self.inodes[&handle.ino].realm).seq;
-        let (later, inode) = (self.now + self.cap_delay, self.inode(handle.ino));
+        let later = self.now + self.cap_delay;
+        let inode = self.inode(handle.ino);
         change(inode);
         inode.dirty |= bit;
         inode.dirty_calls.push(id);
@@ -101,7 +103,8 @@ impl Client {
             }
             return self.waiting.push((id, Call::Write(handle, end)));
         }
-        let (at, truncate_seq) = (inode.layout.locate(end - 1), inode.truncate_seq);
+        let at = inode.layout.locate(end - 1);
+        let truncate_seq = inode.truncate_seq;
         let truncate_size = match inode.truncate_size {
             u64::MAX => u64::MAX,
             size => inode.layout.object_len(at.object, size),

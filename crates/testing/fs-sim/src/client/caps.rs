@@ -20,7 +20,8 @@ impl Client {
 
     /// Takes the cap of a reply.
     pub(super) fn add_cap(&mut self, ino: Ino, grant: CapGrant) {
-        let (generation, had) = (self.generation, self.issued(&self.inodes[&ino]));
+        let generation = self.generation;
+        let had = self.issued(&self.inodes[&ino]);
         let old = self.inode(ino).cap;
         let mut cap = old.unwrap_or_default();
         if cap.generation < generation {
@@ -32,7 +33,8 @@ impl Client {
         }
         let issued = grant.caps | cap.issued.when(is_old_news);
         let seq = grant.seq.max(cap.seq);
-        let (implemented, wanted) = (cap.implemented | issued, cap.wanted | grant.wanted);
+        let implemented = cap.implemented | issued;
+        let wanted = cap.wanted | grant.wanted;
         let inode = self.inode(ino);
         inode.note_issue(had, issued);
         inode.cap =
@@ -50,7 +52,11 @@ impl Client {
         match m.op {
             CapOp::Import => {
                 self.take_snap_trace(&m.snap_trace, true)?;
-                let (caps, wanted, cap_id, seq, realm) = (m.caps, m.wanted, m.cap_id, m.seq, m.realm);
+                let caps = m.caps;
+                let wanted = m.wanted;
+                let cap_id = m.cap_id;
+                let seq = m.seq;
+                let realm = m.realm;
                 self.add_cap(m.ino, CapGrant { caps, wanted, cap_id, seq, realm, ..CapGrant::default() });
                 self.inode(m.ino).must_reflush = true;
                 self.reflush_if_due(m.ino);
@@ -87,7 +93,8 @@ impl Client {
         if was_stale {
             (cap.issued, cap.implemented) = (Caps::PIN, Caps::PIN);
         }
-        let (had, own) = (self.issued(&self.inodes[&m.ino]), self.own_bits(&self.inodes[&m.ino]));
+        let had = self.issued(&self.inodes[&m.ino]);
+        let own = self.own_bits(&self.inodes[&m.ino]);
         let inode = self.inode(m.ino);
         inode.note_issue(had, m.caps);
         if m.caps.contains(Caps::AUTH_SHARED) && !own.contains(Caps::AUTH_EXCL) {
@@ -112,7 +119,8 @@ impl Client {
                 (inode.wanted_max_size, inode.requested_max_size) = (0, 0);
             }
         }
-        let (used, is_unlinked) = (inode.used(), inode.nlink == 0);
+        let used = inode.used();
+        let is_unlinked = inode.nlink == 0;
         let Some(cap) = &mut inode.cap else { return };
         let revoked = cap.issued - m.caps;
         (cap.seq, cap.issued, cap.implemented) = (m.seq, m.caps, cap.implemented | m.caps);
@@ -169,7 +177,8 @@ impl Client {
             return;
         }
         self.reflush_if_due(ino);
-        let (mut tid, dirty) = (0, std::mem::take(&mut self.inode(ino).dirty));
+        let mut tid = 0;
+        let dirty = std::mem::take(&mut self.inode(ino).dirty);
         if !dirty.is_empty() {
             self.last_flush += 1;
             tid = self.last_flush;
@@ -187,7 +196,8 @@ impl Client {
     }
 
     fn cap_message(&self, op: CapOp, ino: Ino, dirty: Caps, attributes: &Attributes) -> MClientCaps {
-        let (inode, now) = (&self.inodes[&ino], clock::utime(self.now));
+        let inode = &self.inodes[&ino];
+        let now = clock::utime(self.now);
         let oldest = self.inodes.values().filter_map(|inode| inode.flushes.keys().next()).min();
         MClientCaps {
             op,
@@ -272,14 +282,18 @@ impl Client {
     /// Gives up clean bits with a request, unless the cap has one of `unless`.
     pub(super) fn release(&mut self, ino: Ino, bits: Caps, unless: Caps) -> Option<Release> {
         let inode = self.inodes.get_mut(&ino)?;
-        let (bits, wanted) = (bits - inode.dirty - inode.used(), inode.wanted());
+        let bits = bits - inode.dirty - inode.used();
+        let wanted = inode.wanted();
         let cap = inode.cap.as_mut()?;
         if !cap.issued.intersects(unless) && cap.issued.intersects(bits) {
             cap.issued -= bits;
             cap.implemented -= bits;
         }
         cap.wanted = wanted;
-        let (cap_id, caps, seq, issue_seq) = (cap.id, cap.implemented, cap.seq, cap.issue_seq);
+        let cap_id = cap.id;
+        let caps = cap.implemented;
+        let seq = cap.seq;
+        let issue_seq = cap.issue_seq;
         Some(Release { ino, cap_id, caps, wanted, seq, issue_seq, ..Release::default() })
     }
 
@@ -323,7 +337,8 @@ impl Client {
         for (ino, follows) in before {
             let inode = &self.inodes[&ino];
             if self.realms.context(inode.realm).snaps.first().is_some_and(|newest| *newest > follows) {
-                let (issued, dirty) = (self.issued(inode), inode.dirty | inode.flushing());
+                let issued = self.issued(inode);
+                let dirty = inode.dirty | inode.flushing();
                 let inode = self.inode(ino);
                 inode.unsent_snaps.push(CapSnap {
                     follows,

@@ -26,7 +26,8 @@ impl Client {
         let Some(mut request) = self.requests.remove(&tid) else { return Ok(()) };
         if request.unsafe_target.is_some() {
             if reply.result < 0 || !reply.trace.is_empty() {
-                let (call, result) = (&request.call, reply.result);
+                let call = &request.call;
+                let result = reply.result;
                 self.violation(format!(
                     "{call:?} had an unsafe reply; the safe one has a trace, or {result}"
                 ));
@@ -40,7 +41,8 @@ impl Client {
             self.take_snap_trace(&reply.snap_trace, true)?;
         }
         self.take_trace(&request, &trace);
-        let (id, target) = (request.id, trace.target.as_ref());
+        let id = request.id;
+        let target = trace.target.as_ref();
         match (&request.call, target) {
             (Call::Lookup(entry), _) if reply.result == Errno::ENOENT.negated() => {
                 self.succeed(id, vec![(entry.key(), 0)]);
@@ -135,7 +137,8 @@ impl Client {
         let Some(name) = name_index(name) else {
             return self.violation(format!("{dir} has the name {name:?}"));
         };
-        let (generation, dir) = (self.generation, self.inode(dir));
+        let generation = self.generation;
+        let dir = self.inode(dir);
         let dentry = dir.names.entry(name).or_default();
         if std::mem::replace(&mut dentry.target, target).is_some_and(|old| Some(old) != target) {
             dentry.lease = None;
@@ -214,7 +217,8 @@ impl Client {
             request.message.path2 = FilePath::new(Ino::NONE, entry.name.clone());
             args.offset_hash = name_hash(dir.dir_hash, &entry.name);
         }
-        let (frag, is_at_end) = (page.dir_stat.frag, page.flags.contains(ListingFlags::FRAG_END));
+        let frag = page.dir_stat.frag;
+        let is_at_end = page.flags.contains(ListingFlags::FRAG_END);
         if !is_at_end || !frag.is_rightmost() {
             if is_at_end {
                 args.offset_hash = args.offset_hash.max(frag.last() + 1);

@@ -35,7 +35,8 @@ impl Client {
         let ino = call.handles()[0].ino;
         let mut m = MClientRequest { path: FilePath::new(ino, ""), ..MClientRequest::default() };
         let text = |text: &'static str| FilePath::new(Ino::NONE, text);
-        let (max_entries, flags) = (self.page_size, ReaddirFlags::REPLY_BITFLAGS);
+        let max_entries = self.page_size;
+        let flags = ReaddirFlags::REPLY_BITFLAGS;
         let page = ReaddirArgs { max_entries, flags, ..ReaddirArgs::default() };
         let lock = |kind, wait| FileLockArgs {
             rule: LockRule::Flock,

@@ -19,8 +19,8 @@ pub const LOCK_OWNER: u64 = 1 << 63 | 1;
 impl Client {
     pub fn handle_map(&mut self, map: &MdsMap) {
         let info = map.up.get(&0).and_then(|gid| map.mds_info.get(gid));
-        let (mds, new_state) =
-            (info.map(|info| info.addrs.clone()), info.map_or(state::NULL, |info| info.state));
+        let mds = info.map(|info| info.addrs.clone());
+        let new_state = info.map_or(state::NULL, |info| info.state);
         self.session_timeout = u64::from(map.session_timeout) * SEC;
         if mds != self.mds {
             self.out.push(Output::Connect(None));
@@ -51,7 +51,8 @@ impl Client {
     }
 
     fn dispatch(&mut self, message: &Message) -> Result<(), DencError> {
-        let (kind, tid) = (message.header.kind, message.header.tid);
+        let kind = message.header.kind;
+        let tid = message.header.tid;
         match kind {
             MClientSession::KIND => self.handle_session(&message.decode()?),
             MClientReply::KIND => self.handle_reply(tid, &message.decode()?)?,
@@ -113,7 +114,8 @@ impl Client {
         if lease.action != LeaseAction::Revoke {
             return self.violation(format!("{lease:?}"));
         }
-        let (dir, name) = (self.inodes.get_mut(&lease.ino), super::requests::name_index(&lease.name));
+        let dir = self.inodes.get_mut(&lease.ino);
+        let name = super::requests::name_index(&lease.name);
         if let Some(dentry) = dir.zip(name).and_then(|(dir, name)| dir.names.get_mut(&name)) {
             dentry.lease = None;
         }
@@ -217,7 +219,8 @@ impl Client {
         self.resend_requests();
         let mut message = MClientReconnect::default();
         for ino in self.inos() {
-            let (generation, inode) = (self.generation, self.inode(ino));
+            let generation = self.generation;
+            let inode = self.inode(ino);
             let flushing = inode.flushing();
             let Some(cap) = &mut inode.cap else { continue };
             // A flush of revoked bits must arrive before the MDS gives them to another client.
@@ -248,7 +251,8 @@ impl Client {
             Some((*dir, super::requests::name_text(*name.0).into()))
         });
         let (path_base, path) = known_name.unwrap_or_default();
-        let (client, kind) = (ClientId(self.id), LockType::Exclusive);
+        let client = ClientId(self.id);
+        let kind = LockType::Exclusive;
         let lock = FileLock { client, owner: LOCK_OWNER, kind, ..FileLock::default() };
         Some(CapReconnect {
             ino,

@@ -25,7 +25,8 @@ fn operate(rig: &Rig, object: Object, op: Op) -> bytes::Bytes {
 
 #[test]
 fn every_range_of_an_encrypted_object_is_right_and_a_changed_byte_is_refused() {
-    let (rig, data) = (with_bucket(), data(200_000));
+    let rig = with_bucket();
+    let data = data(200_000);
     for length in [1, 16_368, 16_369, 65_536, 200_000] {
         rig.ok(request("PUT /bucket/key").with(SSE, "AES256"), data[..length].to_vec());
         let edges =
@@ -68,7 +69,8 @@ fn the_registry_has_no_secret() {
 
 #[test]
 fn space_returns_within_a_minute_but_not_under_a_download() {
-    let (rig, data) = (with_bucket(), data(900_000));
+    let rig = with_bucket();
+    let data = data(900_000);
     rig.ok(request("PUT /bucket/key"), data.clone());
     rig.ok(request("PUT /bucket/copy").with("x-amz-copy-source", "bucket/key"), "");
     rig.ok(request("DELETE /bucket/key"), "");

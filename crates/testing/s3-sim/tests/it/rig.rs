@@ -61,12 +61,11 @@ pub struct Rig {
 impl Rig {
     pub fn new() -> Rig {
         let world = World::new(1);
-        let (store, master) = (
-            world.store(Tuning { chunk_bytes: 100_000, ..Tuning::default() }),
-            Rc::new(Vault::new(b"master")),
-        );
+        let store = world.store(Tuning { chunk_bytes: 100_000, ..Tuning::default() });
+        let master = Rc::new(Vault::new(b"master"));
         let link = json!({"url": "", "user": "", "password": "", "project": ""}).to_string();
-        let (sealed, registry) = (master.seal(&*store.io, CLOUD_SECRET, &link), store.registry.clone());
+        let sealed = master.seal(&*store.io, CLOUD_SECRET, &link);
+        let registry = store.registry.clone();
         let join = async move |update: &mut Update<'_>| {
             let secrets = [(CLOUD_SECRET.to_owned(), sealed.clone())].into();
             update
@@ -121,7 +120,8 @@ impl Rig {
 
     /// An empty user is anonymous.
     pub fn begin(&self, user: &str, request: Request, body: impl Into<Bytes>) -> Response {
-        let (body, gateway): (Bytes, _) = (body.into(), self.gateway.clone());
+        let body: Bytes = body.into();
+        let gateway = self.gateway.clone();
         let request = match request.with("content-length", body.len()) {
             request if user.is_empty() => request,
             request if request.path.starts_with("/swift/") => request.with("x-auth-token", user),
@@ -134,8 +134,8 @@ impl Rig {
     pub fn put_slowly(&self, path: &str, pieces: usize, bytes: usize) -> Answer {
         let request = Request::new("PUT", path).with("transfer-encoding", "chunked");
         let request = s3_core::sign(request, "alice", SECRET, self.store.now()).unwrap();
-        let (body, gateway) =
-            (Slow(self.store.clone(), vec![vec![0; bytes].into(); pieces]), self.gateway.clone());
+        let body = Slow(self.store.clone(), vec![vec![0; bytes].into(); pieces]);
+        let gateway = self.gateway.clone();
         self.world.block_on(async move { gateway.handle(request, Box::new(body)).await }).answer
     }
 

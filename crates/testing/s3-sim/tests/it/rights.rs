@@ -89,7 +89,8 @@ fn furnished() -> (Rig, String) {
 #[test]
 fn strangers_are_refused_at_every_operation_that_its_owner_may_do() {
     for operation in OPERATIONS {
-        let ((rig, upload), name) = (furnished(), operation.name);
+        let (rig, upload) = furnished();
+        let name = operation.name;
         rig.admin(
             "user create",
             &[

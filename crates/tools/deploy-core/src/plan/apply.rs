@@ -163,7 +163,8 @@ impl Planner<'_> {
 
     /// One at a time, since new flags restart a gateway.
     fn s3(&mut self, spec: &Spec) -> Result<(), Failure> {
-        let (s3, mut first) = (spec.s3.clone().unwrap_or_default(), None);
+        let s3 = spec.s3.clone().unwrap_or_default();
+        let mut first = None;
         for (name, host) in spec.with(Role::S3) {
             let at = s3.listener(self.address(name, host.address)?);
             if *first.get_or_insert(at) == at {

@@ -65,7 +65,8 @@ impl Planner<'_> {
 
     /// `config push`. It refuses only if it would undo somebody else's change of an option.
     pub fn push_conf(&mut self, name: &str) -> Result<(), Failure> {
-        let (ours, host) = (self.conf()?, self.world.host(name)?);
+        let ours = self.conf()?;
+        let host = self.world.host(name)?;
         self.check_not_foreign(name)?;
         let is_there = host.conf.as_deref() == Some(ours.text()) && host.pushed == [ours.text()];
         if let Some(text) = host.conf.as_ref().filter(|_| !self.world.may_overwrite_conf) {
@@ -135,7 +136,8 @@ impl Planner<'_> {
 
     /// `mds switch`: one daemon at a time, so that a standby can take its rank.
     pub fn switch_mds(&mut self, name: &str, id: &str, to: MdsProgram) -> Result<(), Failure> {
-        let (host, mds) = (self.world.host(name)?, Daemon::Mds(id.into()));
+        let host = self.world.host(name)?;
+        let mds = Daemon::Mds(id.into());
         let missing =
             || Failure::new(format!("it has no {mds}"), format!("ceph-deploy mds create {name}")).on(name);
         let state = host.state(&mds).ok_or_else(missing)?;
@@ -202,7 +204,8 @@ impl Planner<'_> {
 
     /// `host rename`. The host is reached by its new name. CRUSH learns that name first, so no data moves.
     pub fn rename_host(&mut self, old: &str, new: &str) -> Result<(), Failure> {
-        let (cluster, host) = (self.cluster()?, self.world.host(new)?);
+        let cluster = self.cluster()?;
+        let host = self.world.host(new)?;
         let refuse = |why: String| Err(Failure::new(why, "ceph-deploy status").on(new));
         let mapped = cluster.osds.iter().filter(|o| [Some(old), Some(new)].contains(&o.host.as_deref()));
         let has_osds = mapped.clone().all(|o| host.osds.iter().any(|r| r.uuid == o.uuid));

@@ -74,7 +74,8 @@ impl Planner<'_> {
                 self.start_osd(name, record)?;
             }
         }
-        let (data, missing) = (&disks.data, line.missing());
+        let data = &disks.data;
+        let missing = line.missing();
         if let Some(count) = line.other_count() {
             let next = redividing(name, data, line.ready().map(|(id, _)| id));
             self.warn(name, format!("{data} keeps osds_per_device = {count}; {next}"));

@@ -250,7 +250,8 @@ impl Planner<'_> {
     /// `osd replace-db`. The OSD fills the new partition from the copies that lie with its data.
     pub fn replace_db(&mut self, id: u32, host: &str, path: &str) -> Result<(), Failure> {
         self.equip(host)?;
-        let (list, mapped) = (format!("ceph-deploy osd list {host}"), &self.cluster()?.osds);
+        let list = format!("ceph-deploy osd list {host}");
+        let mapped = &self.cluster()?.osds;
         let mut records = self.world.host(host)?.osds.iter().filter(|r| r.ready() == Some(id));
         let found = records.find_map(|r| Some((r, mapped.iter().find(|o| o.uuid == r.uuid)?)));
         let (record, osd) =

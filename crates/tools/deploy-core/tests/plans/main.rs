@@ -33,7 +33,9 @@ fn running() -> World {
         files::GATHERED.into_iter().chain([files::CONF, "backup-local.key"]).map(String::from).collect();
     let mut cluster = Cluster { fsid: "F".into(), ..Cluster::default() };
     for (n, name) in (0u8..).zip(["a", "b", "c"].map(String::from)) {
-        let (id, ip, requested) = (n.into(), [10, 0, 0, n].into(), "sdb".parse().unwrap());
+        let id = n.into();
+        let ip = [10, 0, 0, n].into();
+        let requested = "sdb".parse().unwrap();
         let record = Record {
             uuid: name.clone(),
             id: Some(id),
@@ -370,7 +372,8 @@ fn an_upgrade_restarts_our_mds_after_the_osds_and_leaves_stocks_alone() {
 
 #[test]
 fn s3_gateways_come_and_go_with_their_role() {
-    let (mut world, with_role) = (running(), SPEC.replacen("'mon'", "'mon', 's3'", 2));
+    let mut world = running();
+    let with_role = SPEC.replacen("'mon'", "'mon', 's3'", 2);
     let steps = ["pools and keys of S3", "a: run the S3 gateway at 10.0.0.0:443", "b: run the S3 gateway"];
     has_in_order(&apply(&world, &format!("s3.port = 443\n{with_role}")), &steps);
     for bad in [format!("s3.port = 443\n{SPEC}"), format!("s3.domains = ['a --plain']\n{with_role}")] {
@@ -490,7 +493,8 @@ fn a_file_with_every_key_of_release_adac8ea_means_what_it_meant() {
     let spec = Spec::parse(include_str!("../saved/adac8ea-cluster.toml")).unwrap();
     let networks = (spec.public_network, spec.cluster_network);
     assert_eq!(networks, ("10.77.0.0/24".parse().ok(), "10.78.0.0/24".parse().ok()));
-    let (first, second) = (&spec.hosts["ceph1"], &spec.hosts["ceph2"]);
+    let first = &spec.hosts["ceph1"];
+    let second = &spec.hosts["ceph2"];
     assert_eq!(first.roles, [Role::Mon, Role::Admin, Role::Mds, Role::Cloud].into());
     assert_eq!((first.address, first.hypervisor), ("10.77.0.1".parse().ok(), Hypervisor::Kvm));
     let paths: Vec<Vec<&String>> = first.osds.iter().map(|disks| disks.paths().collect()).collect();

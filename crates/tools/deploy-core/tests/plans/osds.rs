@@ -20,7 +20,8 @@ const THREE: &str = "{ data = 'sdc', osds_per_device = 3 }";
 fn divided(shares: &[u32]) -> World {
     let mut world = running();
     for &share in shares {
-        let (id, uuid) = (10 + share, format!("share{share}"));
+        let id = 10 + share;
+        let uuid = format!("share{share}");
         let osd = Osd { id, uuid: uuid.clone(), host: Some("a".into()), is_up: true };
         world
             .hosts
@@ -90,7 +91,8 @@ fn a_record_of_an_earlier_release_means_one_plain_osd() {
 
 #[test]
 fn a_host_is_checked_for_luks_before_anything_goes() {
-    let (world, secret) = (running(), disks("{ data = 'sdc', dmcrypt = true }"));
+    let world = running();
+    let secret = disks("{ data = 'sdc', dmcrypt = true }");
     let create = plan(&world, |p| p.zap_for("a", &secret).and_then(|()| p.prepare("a", &secret, None)));
     assert_eq!(
         create,

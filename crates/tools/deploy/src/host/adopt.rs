@@ -85,9 +85,11 @@ fn record_of(folder: &str, home: &str, path_info: &PathInfo, is_encrypted: bool)
     ensure!(file("type")? == "loligo" && file("ready")? == "ready", "it is no whole store of loligo");
     let cluster = file("ceph_fsid")?;
     ensure!(setup::conf()?.fsid() == Some(&cluster), "it belongs to the cluster {cluster}");
-    let (id, uuid) = (file("whoami")?.parse()?, file("fsid")?.parse::<uuid::Uuid>()?.to_string());
+    let id = file("whoami")?.parse()?;
+    let uuid = file("fsid")?.parse::<uuid::Uuid>()?.to_string();
     osd::check_number_is_free(id, &uuid)?;
-    let ((share, osds_per_device), [block, journal, db]) = (read_share(folder)?, LINKS.map(part));
+    let (share, osds_per_device) = read_share(folder)?;
+    let [block, journal, db] = LINKS.map(part);
     let record = Record {
         uuid,
         id: Some(id),

@@ -33,7 +33,8 @@ pub fn apply(backends: &Backends, files: &Files) -> anyhow::Result<()> {
     // No file of the working folder has a name like this.
     let conf = dir.path().join("[backends]");
     fs::write(&conf, backends.cinder_conf())?;
-    let (conf, home) = (conf.display().to_string(), home().display().to_string());
+    let conf = conf.display().to_string();
+    let home = home().display().to_string();
     let done = output(
         &[THIS_PROGRAM, "cloud", "backend", "apply", &conf, "--deployed", "--dir", &home],
         Stdio::null(),

@@ -50,7 +50,8 @@ pub fn make_data_pool(pool: &str, code: &ErasureCode, users: &[String]) -> anyho
 
 /// Starts a daemon with these files. It stops before one of them changes, so it never runs with old ones.
 pub fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::Result<()> {
-    let (home, flags) = (units::home(daemon), format!("FLAGS={flags}"));
+    let home = units::home(daemon);
+    let flags = format!("FLAGS={flags}");
     let files =
         [(format!("{home}.flags"), flags.as_str())].into_iter().chain(secret.map(|s| (home + "/secret", s)));
     for (path, text) in files.filter(|(path, text)| !read_trimmed(path).is_ok_and(|old| old == text.trim())) {

@@ -115,8 +115,9 @@ impl Ceph {
     }
 
     pub fn facts(&self) -> anyhow::Result<Cluster> {
-        let (mons, osds, tree) =
-            (self.json(&["mon", "dump"])?, self.json(&["osd", "dump"])?, self.json(&["osd", "tree"])?);
+        let mons = self.json(&["mon", "dump"])?;
+        let osds = self.json(&["osd", "dump"])?;
+        let tree = self.json(&["osd", "tree"])?;
         let hosts = || list(&tree["nodes"]).iter().filter(|node| node["type"] == "host");
         let mon = |m: &Value| {
             let at: SocketAddr = text(&m["public_addrs"]["addrvec"][0]["addr"]).parse().ok()?;
@@ -189,7 +190,8 @@ impl Ceph {
     /// Refuses a cluster with a file system that our MDS cannot serve.
     pub fn check_file_systems(&self) -> anyhow::Result<()> {
         for fs in list(&self.json(&["fs", "dump"])?["filesystems"]) {
-            let (map, name) = (&fs["mdsmap"], text(&fs["mdsmap"]["fs_name"]));
+            let map = &fs["mdsmap"];
+            let name = text(&fs["mdsmap"]["fs_name"]);
             if map["max_mds"].as_i64() > Some(1) || list(&map["in"]).len() > 1 {
                 let why = format!("the file system {name} has several ranks, and loligo's MDS serves one");
                 return Err(Failure::new(why, format!("ceph fs set {name} max_mds 1")).into());

@@ -24,7 +24,8 @@ fn upgrade_first(what: &str) -> anyhow::Error {
 
 pub fn reserve(all: &[Reservation]) -> anyhow::Result<()> {
     for Reservation { host, memory_mib, cpus, is_explicit } in all {
-        let (memory, processors) = (format!("--memory-mb={memory_mib}"), format!("--cpus={cpus}"));
+        let memory = format!("--memory-mb={memory_mib}");
+        let processors = format!("--cpus={cpus}");
         match run_at_member(&["host", "reserve", host, &memory, &processors]) {
             Ok(output) => {
                 let warnings = output.lines().filter_map(|line| line.strip_prefix("warning: "));

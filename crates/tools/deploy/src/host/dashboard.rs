@@ -20,7 +20,8 @@ fn unit(monitor: &str) -> String {
 
 /// Starts the page. The storage does not need it, so a page that cannot listen is only a warning.
 pub fn start(monitor: &str, at: SocketAddr) -> anyhow::Result<()> {
-    let (unit, flags) = (unit(monitor), format!("FLAGS=--listen={at}"));
+    let unit = unit(monitor);
+    let flags = format!("FLAGS=--listen={at}");
     DirBuilder::new().recursive(true).mode(0o700).create(HOME)?;
     give(HOME, SYSTEM_USER)?;
     if !read_trimmed(FLAGS).is_ok_and(|old| old == flags) {

@@ -14,7 +14,8 @@ use std::fs::File;
 pub fn replace(id: u32, path: &str) -> anyhow::Result<()> {
     let known = records::all()?;
     let old = known.iter().find(|r| r.ready() == Some(id)).with_context(|| format!("it has no osd.{id}"))?;
-    let (path_info, is_encrypted) = (path_info::inspect(path, &known), old.requested.is_encrypted);
+    let path_info = path_info::inspect(path, &known);
+    let is_encrypted = old.requested.is_encrypted;
     if path_info.has_db_of(old) {
         return Ok(());
     }

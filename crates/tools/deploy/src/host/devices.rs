@@ -189,7 +189,8 @@ impl Device {
 
     /// Removes all signatures, and writes zeros over the first 10 MiB and the last one.
     pub fn wipe(&self) -> anyhow::Result<()> {
-        let (file, bytes) = (self.claim(true).with_context(|| self.path.clone())?, self.bytes()?);
+        let file = self.claim(true).with_context(|| self.path.clone())?;
+        let bytes = self.bytes()?;
         // The claim above is the check that `--force` leaves out.
         run(&["wipefs", "--all", "--force", &self.path])?;
         for (at, len) in [(bytes.saturating_sub(MIB), MIB), (0, 10 * MIB)] {

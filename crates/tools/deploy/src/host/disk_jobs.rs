@@ -100,7 +100,8 @@ fn layout(task: &Task) -> anyhow::Result<Option<Disks>> {
 
 /// This host, and a monitor's that stands for the cluster.
 fn world(ceph: &Ceph, host: Host) -> anyhow::Result<World> {
-    let (cluster, conf) = (ceph.facts()?, host.conf.clone().context("it has no ceph.conf")?);
+    let cluster = ceph.facts()?;
+    let conf = host.conf.clone().context("it has no ceph.conf")?;
     let monitor = cluster.mons.first().context("the cluster has no monitor")?.0.clone();
     let mut hosts = std::collections::BTreeMap::from([(host.hostname.clone(), host)]);
     let speaker = hosts.entry(monitor.clone()).or_default();
@@ -115,7 +116,8 @@ fn world(ceph: &Ceph, host: Host) -> anyhow::Result<World> {
 }
 
 fn execute(ceph: &Ceph, job: &DiskJob, mut report_step: impl FnMut(&Step)) -> anyhow::Result<()> {
-    let (name, disks) = (runtime::short_host(), layout(&job.task)?);
+    let name = runtime::short_host();
+    let disks = layout(&job.task)?;
     let world = world(ceph, gather(Some(disks.iter().flat_map(Disks::paths).cloned().collect()))?)?;
     let mut planner = Planner::new(&world);
     match (&job.task, &disks) {

@@ -28,7 +28,8 @@ pub fn make_iscsi_user(image_pools: &[String]) -> anyhow::Result<Files> {
 }
 
 fn start(daemon: &Daemon, keyring: &str, flags: &str) -> anyhow::Result<()> {
-    let (home, user) = (units::home(daemon), format!("loligo-{daemon}"));
+    let home = units::home(daemon);
+    let user = format!("loligo-{daemon}");
     DirBuilder::new().recursive(true).mode(0o700).create(&home)?;
     give(&home, &user)?;
     // The text has the rights, too. A running gateway would keep the old ones in its tickets.
@@ -47,7 +48,8 @@ pub fn start_iscsi(at: IpAddr, keyring: &str) -> anyhow::Result<()> {
 }
 
 pub fn prepare_s3(data_pool: Option<&str>) -> anyhow::Result<Files> {
-    let (ceph, flag) = (Ceph::admin()?, data_pool.map(|pool| format!("--data-pool={pool}")));
+    let ceph = Ceph::admin()?;
+    let flag = data_pool.map(|pool| format!("--data-pool={pool}"));
     ceph.run_tool("s3", &Vec::from_iter(["init"].into_iter().chain(flag.as_deref())))?;
     let print = |what| anyhow::Ok(ceph.query_tool("s3", &[what])?.trim().to_owned() + "\n");
     let keyring = ceph.query(&["auth", "get", "client.s3"])?;

@@ -110,7 +110,8 @@ pub fn add(host: &str, at: SocketAddr) -> anyhow::Result<Files> {
 
 /// Makes the member's folder, whole or not at all.
 pub fn join(text: &str) -> anyhow::Result<()> {
-    let (file, home) = (in_memory(text)?, home());
+    let file = in_memory(text)?;
+    let home = home();
     let temporary = format!("{home}.joining");
     if exists(&temporary) {
         fs::remove_dir_all(&temporary)?;

@@ -30,7 +30,8 @@ pub fn found(name: &str, keyring: &str) -> anyhow::Result<()> {
 
 /// The monitor is in the map before it runs. It gets its vote only when it has joined, so the quorum holds.
 pub fn join(name: &str, address: IpAddr, keyring: &str) -> anyhow::Result<()> {
-    let (ceph, map) = (Ceph::login("mon.", keyring)?, in_memory("")?);
+    let ceph = Ceph::login("mon.", keyring)?;
+    let map = in_memory("")?;
     let path = map.path().to_string_lossy();
     ceph.run(&["mon", "add", name, &address.to_string()])?;
     ceph.query(&["mon", "getmap", "-o", &path])?;

@@ -59,7 +59,9 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
         None => PathKind::Disk,
     };
     path_info.bytes = device.bytes()?;
-    let (head, table, signs) = (device.head()?, device.entries(), device.signatures()?);
+    let head = device.head()?;
+    let table = device.entries();
+    let signs = device.signatures()?;
     let sign = |key: &str| signs.get(key).map(String::as_str);
     let is_disk = path_info.kind == PathKind::Disk;
     // The words are those of ceph-volume.
@@ -104,7 +106,8 @@ fn at_device(path_info: &mut PathInfo, device: &Device, records: &[Record]) -> a
 fn strays(disk: &Device, records: &[Record]) -> anyhow::Result<Vec<Stray>> {
     let is_owned =
         |guid: &str| records.iter().flat_map(Record::parts).any(|p| p.strip_prefix(BY_GUID) == Some(guid));
-    let (table, mut strays) = (disk.entries(), Vec::new());
+    let table = disk.entries();
+    let mut strays = Vec::new();
     for partition in disk.partitions() {
         if !table.iter().any(|e| Some(&e.number) == partition.number().as_ref() && is_owned(&e.guid)) {
             let path_info = inspect(&partition.path, records);

@@ -47,7 +47,8 @@ pub fn prepare(
     let mut record = begun.cloned().map_or_else(|| begin(requested, share, &osd_paths), Ok)?;
     partition(&record, &osd_paths, &layout)?;
 
-    let (secrets, id) = (Secrets::of(&record, begun.is_some())?, id.map(|id| id.to_string()));
+    let secrets = Secrets::of(&record, begun.is_some())?;
+    let id = id.map(|id| id.to_string());
     let words = [&["-i", "-", "osd", "new", &record.uuid], id.as_deref().as_slice()].concat();
     let number = ceph.feed(&words, &secrets.to_json())?;
     let id = number.trim().parse().with_context(|| format!("osd new answered {number:?}"))?;
@@ -173,7 +174,8 @@ fn make_store(record: &Record, secrets: &Secrets, id: u32, home: &str) -> anyhow
         } else {
             put(part, "", 0o600, "ceph")?;
         }
-        let (target, link) = (luks::plain(record, part), format!("{home}/{name}"));
+        let target = luks::plain(record, part);
+        let link = format!("{home}/{name}");
         if !system::is_same_file(&target, &link) {
             symlink(target, link)?;
         }

@@ -28,7 +28,8 @@ pub fn give_back(host: &str) -> anyhow::Result<()> {
 }
 
 fn with_osds(command: &[&str], ids: &[u32]) -> anyhow::Result<()> {
-    let (ceph, names) = (Ceph::admin()?, Vec::from_iter(ids.iter().map(|id| format!("osd.{id}"))));
+    let ceph = Ceph::admin()?;
+    let names = Vec::from_iter(ids.iter().map(|id| format!("osd.{id}")));
     let line = Vec::from_iter(command.iter().copied().chain(names.iter().map(String::as_str)));
     wait(TIMEOUT, || ceph.run(&line)).map(drop)
 }

@@ -42,7 +42,8 @@ fn run_beside(unit: &str, home: &str, keyring: &str) -> anyhow::Result<()> {
 }
 
 pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
-    let (unit, user) = (format!("loligo-mirror@{monitor}.service"), format!("client.rbd-mirror.{monitor}"));
+    let unit = format!("loligo-mirror@{monitor}.service");
+    let user = format!("client.rbd-mirror.{monitor}");
     if runs {
         let keyring = Ceph::admin()?.keyring(&user, &["mon", "profile rbd-mirror", "osd", "profile rbd"])?;
         return run_beside(&unit, MIRROR_HOME, &keyring);
@@ -53,7 +54,8 @@ pub fn set_mirror(monitor: &str, runs: bool) -> anyhow::Result<()> {
 }
 
 pub fn start(monitor: &str) -> anyhow::Result<()> {
-    let (unit, ceph) = (format!("loligo-steward@{monitor}.service"), Ceph::admin()?);
+    let unit = format!("loligo-steward@{monitor}.service");
+    let ceph = Ceph::admin()?;
     let caps = ["mon", "allow *", "osd", "allow *", "mds", "allow *", "mgr", "allow *"];
     run_beside(&unit, HOME, &ceph.keyring("client.steward", &caps)?)?;
     let leads = || ceph.query(&["config-key", "exists", keys::LEASE]).context("no steward leads yet");
@@ -74,7 +76,8 @@ pub fn configure(described: &Described, files: &Files) -> anyhow::Result<()> {
 }
 
 pub fn link(openrc: &str, records_key: &str) -> anyhow::Result<()> {
-    let (openrc, key) = (in_memory(openrc)?, in_memory(records_key)?);
+    let openrc = in_memory(openrc)?;
+    let key = in_memory(records_key)?;
     let flags = [
         format!("--openrc={}", openrc.path().display()),
         format!("--records-key-file={}", key.path().display()),
@@ -94,8 +97,10 @@ pub fn restore_disks(store: &Described, from: &str, files: &Files) -> anyhow::Re
 
 /// Makes the member's folder, whole or not at all.
 pub fn restore_cloud(store: &Described, from: &str, files: &Files) -> anyhow::Result<()> {
-    let ((_, file), home) = (entries(store, files)?, units::home(&Daemon::Cloud));
-    let (temporary, path) = (format!("{home}.restoring"), file.path().to_string_lossy());
+    let (_, file) = entries(store, files)?;
+    let home = units::home(&Daemon::Cloud);
+    let temporary = format!("{home}.restoring");
+    let path = file.path().to_string_lossy();
     if exists(&temporary) {
         fs::remove_dir_all(&temporary)?;
     }

@@ -94,7 +94,8 @@ pub fn in_memory(text: &str) -> anyhow::Result<NamedTempFile> {
 
 /// Tries until `attempt` succeeds. Its error says what is missing; each change of that counts as progress.
 pub fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let (mut since, mut seen) = (Instant::now(), std::collections::BTreeSet::new());
+    let mut since = Instant::now();
+    let mut seen = std::collections::BTreeSet::new();
     let start = since;
     loop {
         let missing = match attempt() {

@@ -57,7 +57,10 @@ pub struct Counts {
 
 impl Default for Counts {
     fn default() -> Counts {
-        let (started, finished, wrong, failed) = (0, 0, 0, None);
+        let started = 0;
+        let finished = 0;
+        let wrong = 0;
+        let failed = None;
         // (The minimum of nothing is stock's.)
         Counts { started, finished, wrong, last: 0.0, min: 9999.0, max: 0.0, sum: 0.0, squares: 0.0, failed }
     }

@@ -64,7 +64,8 @@ pub fn list(call: &Call) -> Done {
     let form = Form::read(&call.args)?;
     let all = Bus::at(SYSFS).mappings().map_err(|e| io_errno(&e)).tried("rbd: device list failed")?;
     let row = |mapping: Mapping| {
-        let (node, spec) = (mapping.node(), mapping.spec);
+        let node = mapping.node();
+        let spec = mapping.spec;
         [mapping.id.to_string(), spec.pool, spec.namespace, spec.image, spec.snap, node]
     };
     let rows: Vec<[String; 6]> = all.into_iter().map(row).collect();
@@ -95,7 +96,8 @@ pub async fn map(call: &Call) -> Done {
     }
     let (defaults, features) = inspect(call, &names).await?;
     let options = given.over(Options::for_map(&defaults).map_err(unparsed("default map"))?);
-    let (bus, spec) = (Bus::at(SYSFS), image_spec(call, names));
+    let bus = Bus::at(SYSFS);
+    let spec = image_spec(call, names);
     match add(call, &bus, &spec, &options) {
         Ok(mapping) => say(&mapping.node()),
         Err(fail) => {

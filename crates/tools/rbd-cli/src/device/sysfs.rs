@@ -140,7 +140,8 @@ mod tests {
     #[test]
     fn mappings_are_found_by_number_and_by_a_partitions_device() {
         let sysfs = tempfile::tempdir().unwrap();
-        let (root, bus) = (sysfs.path(), Bus::at(sysfs.path()));
+        let root = sysfs.path();
+        let bus = Bus::at(sysfs.path());
         assert!(!bus.exists() && bus.mappings().unwrap().is_empty());
         for (id, snap) in [(10, "s\n"), (2, "-\n")] {
             for (name, text) in [("pool", "p\n"), ("name", "i\n"), ("current_snap", snap)] {

@@ -87,7 +87,8 @@ async fn change_all(
     work: impl AsyncFn(&LocalImage) -> Result<(), Error>,
 ) -> Done {
     let pool = call.pool(&Names::read_pool(&call.args, &mut 0)?).await?;
-    let (mut count, mut result) = (0, Ok(()));
+    let mut count = 0;
+    let mut result = Ok(());
     for id in pool::images(&pool).await.tried("rbd: failed to list mirrored images")?.keys() {
         let one = async {
             if Info::load(&pool, id).await.tried(FAILED)?.is_primary == Some(!is_primary) {
@@ -147,7 +148,9 @@ fn peer_uuids(snap: &MirrorSnap) -> (Node, String) {
 /// A mirror snapshot in `rbd snap ls --all`.
 pub fn describe_snap(namespace: &SnapNamespace) -> Option<(Fields, String)> {
     let snap = MirrorSnap::read(SnapId::HEAD, namespace)?;
-    let ((peers, listed), state, of) = (peer_uuids(&snap), SnapState::word(snap.state), &snap.fields);
+    let (peers, listed) = peer_uuids(&snap);
+    let state = SnapState::word(snap.state);
+    let of = &snap.fields;
     let fields = Fields::new().with("type", "mirror").with("state", state).with("mirror_peer_uuids", peers);
     let fields = fields.with("complete", of.complete);
     if snap.is_original() {

@@ -15,7 +15,8 @@ const SECRET_MAX: u64 = 64 << 10;
 
 /// `-` is the standard input.
 fn read_secret(path: &str) -> Result<String, Fail> {
-    let (mut text, file) = (String::new(), if path == "-" { "/dev/stdin" } else { path });
+    let mut text = String::new();
+    let file = if path == "-" { "/dev/stdin" } else { path };
     let read = std::fs::File::open(file).and_then(|file| file.take(SECRET_MAX).read_to_string(&mut text));
     read.map_err(|e| Fail::at(&format!("rbd: failed to read {path}"), io_errno(&e)))?;
     Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
@@ -26,7 +27,8 @@ fn direction(word: Option<&str>) -> Result<Direction, Fail> {
 }
 
 pub async fn run(call: &Call, words: &str) -> Done {
-    let (args, mut arg_index) = (&call.args, 0);
+    let args = &call.args;
+    let mut arg_index = 0;
     let pool = call.pool(&Names::read_pool(args, &mut arg_index)?).await?;
     if !pool.nspace.is_empty() && (words.contains("peer") || args.is("site-name")) {
         return Err(Fail::wrong("peers and the site's name belong to the whole pool, not to a namespace"));
@@ -65,9 +67,10 @@ pub async fn run(call: &Call, words: &str) -> Done {
 }
 
 async fn add(call: &Call, pool: &Pool<Local>, spec: &str) -> Done {
-    let (args, (client, site)) = (&call.args, spec.split_once('@').unwrap_or(("client.admin", spec)));
-    let (client, site) =
-        (args.text("remote-client-name").unwrap_or(client), args.text("remote-cluster").unwrap_or(site));
+    let args = &call.args;
+    let (client, site) = spec.split_once('@').unwrap_or(("client.admin", spec));
+    let client = args.text("remote-client-name").unwrap_or(client);
+    let site = args.text("remote-cluster").unwrap_or(site);
     if site.is_empty() {
         return Err(Fail::wrong("remote cluster was not specified"));
     }
@@ -114,13 +117,14 @@ async fn set(pool: &Pool<Local>, uuid: &str, key: &str, value: &str) -> Done {
 }
 
 async fn info(call: &Call, pool: &Pool<Local>) -> Done {
-    let (form, failed) = (Form::read(&call.args)?, "rbd: failed to read the pool's mirroring");
+    let form = Form::read(&call.args)?;
+    let failed = "rbd: failed to read the pool's mirroring";
     let mode = pool::mode(pool).await.tried(failed)?;
-    let (mut fields, mut text) =
-        (Fields::new().with("mode", mode.word()), format!("Mode: {}\n", mode.word()));
+    let mut fields = Fields::new().with("mode", mode.word());
+    let mut text = format!("Mode: {}\n", mode.word());
     if mode != PoolMode::Disabled && pool.nspace.is_empty() {
-        let (name, peers) =
-            (site::name(&pool.rados).await.tried(failed)?, pool::peers(pool).await.tried(failed)?);
+        let name = site::name(&pool.rados).await.tried(failed)?;
+        let peers = pool::peers(pool).await.tried(failed)?;
         text += &format!("Site Name: {name}\n\nPeer Sites: {}\n", if peers.is_empty() { "none" } else { "" });
         let mut nodes = Vec::new();
         for peer in peers {

@@ -18,7 +18,9 @@ fn level(call: &Call) -> Result<String, Fail> {
     if let Some(image) = args.text("image") {
         // The option may name the pool, too.
         let mut parts = image.rsplitn(3, '/');
-        let (image, middle, first) = (parts.next().unwrap_or_default(), parts.next(), parts.next());
+        let image = parts.next().unwrap_or_default();
+        let middle = parts.next();
+        let first = parts.next();
         let names = Names {
             pool: pool(first.or(middle).or(args.text("pool")).unwrap_or_default()),
             namespace: first.and(middle).or(args.text("namespace")).unwrap_or_default().to_owned(),
@@ -58,19 +60,19 @@ fn items(schedule: &Value) -> (Node, String) {
 }
 
 fn list(call: &Call, level: &str, answer: &Value) -> Done {
-    let (form, mut all) = (
-        Form::read(&call.args)?,
-        Vec::from_iter(answer.as_object().into_iter().flat_map(|all| all.values())),
-    );
+    let form = Form::read(&call.args)?;
+    let mut all = Vec::from_iter(answer.as_object().into_iter().flat_map(|all| all.values()));
     all.sort_by_key(|schedule| text(&schedule["name"]));
     if !call.args.is("recursive") {
         let own = all.into_iter().find(|schedule| text(&schedule["name"]) == level);
         let (node, words) = items(own.ok_or(Fail::new(Errno::ENOENT, ""))?);
         return form.show("items", node, || words + "\n");
     }
-    let (mut nodes, mut rows) = (Vec::new(), table(&["POOL", "NAMESPACE", "IMAGE", "SCHEDULE"], &[]));
+    let mut nodes = Vec::new();
+    let mut rows = table(&["POOL", "NAMESPACE", "IMAGE", "SCHEDULE"], &[]);
     for schedule in all {
-        let ([pool, namespace, image], (node, words)) = (columns(text(&schedule["name"])), items(schedule));
+        let [pool, namespace, image] = columns(text(&schedule["name"]));
+        let (node, words) = items(schedule);
         rows.row([pool, namespace, image, &words].map(str::to_owned));
         nodes.push(
             Fields::new()
@@ -84,9 +86,11 @@ fn list(call: &Call, level: &str, answer: &Value) -> Done {
 }
 
 fn status(call: &Call, answer: &Value) -> Done {
-    let (mut nodes, mut rows) = (Vec::new(), table(&["SCHEDULE TIME", "IMAGE"], &[]));
+    let mut nodes = Vec::new();
+    let mut rows = table(&["SCHEDULE TIME", "IMAGE"], &[]);
     for turn in answer["scheduled_images"].as_array().into_iter().flatten() {
-        let (time, image) = (text(&turn["schedule_time"]), text(&turn["image"]));
+        let time = text(&turn["schedule_time"]);
+        let image = text(&turn["image"]);
         rows.row([time, image].map(str::to_owned));
         nodes.push(Fields::new().with("schedule_time", time).with("image", image));
     }
@@ -94,7 +98,8 @@ fn status(call: &Call, answer: &Value) -> Done {
 }
 
 pub async fn run(call: &Call, verb: &str) -> Done {
-    let (args, level) = (&call.args, level(call)?);
+    let args = &call.args;
+    let level = level(call)?;
     let mut command = json!({"prefix": format!("rbd mirror snapshot schedule {verb}"), "level_spec": level});
     if verb == "add" {
         args.need(0, "interval")?;

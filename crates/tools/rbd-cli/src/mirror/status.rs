@@ -62,8 +62,9 @@ impl Daemon {
     fn show(&self) -> (Fields, String) {
         let [id, host, version] =
             ["id", "hostname", "ceph_version_short"].map(|name| text(&self.metadata[name]));
-        let (instance, leads, health) =
-            (text(&self.of_pool["instance_id"]), self.of_pool["leader"] == true, HEALTHS[self.health()]);
+        let instance = text(&self.of_pool["instance_id"]);
+        let leads = self.of_pool["leader"] == true;
+        let health = HEALTHS[self.health()];
         let callouts = Vec::from_iter(self.callouts().map(|callout| text(&callout["text"])));
         let mut plain = format!(
             "service {}:\n  instance_id: {instance}\n  client_id: {id}\n  hostname: {host}\n  version: {version}\n  leader: {}\n  health: {health}\n",
@@ -108,7 +109,8 @@ async fn describe(
 ) -> Result<(Fields, String), Errno> {
     let mirror =
         pool::image(pool, id).await?.filter(|mirror| mirror.is(ImageState::Enabled)).ok_or(Errno::ENOENT)?;
-    let (name, global) = (directory::name_of(pool, id).await?, mirror.global_id.as_str());
+    let name = directory::name_of(pool, id).await?;
+    let global = mirror.global_id.as_str();
     let status = pool::status(pool, global).await?;
     let mut plain = format!("{name}:\n  global_id:   {global}\n");
     let mut fields = Fields::new().with("name", name).with("global_id", global);
@@ -130,12 +132,15 @@ async fn describe(
         plain += &format!("  last_update: {}\n", time(local.last_update));
         fields = fields.with("last_update", time(local.last_update));
     }
-    let (mut nodes, mut texts) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut texts = Vec::new();
     for peer in peers.iter().filter(|peer| peer.is_target() && !peer.mirror_uuid.is_empty()) {
         let unknown = SiteStatus { description: "status not found".into(), ..SiteStatus::default() };
         let site = status.remote().find(|site| site.mirror_uuid == peer.mirror_uuid).unwrap_or(&unknown);
-        let (name, state, description, at) =
-            (peer.site.as_str(), state(site), site.description.as_str(), time(site.last_update));
+        let name = peer.site.as_str();
+        let state = state(site);
+        let description = site.description.as_str();
+        let at = time(site.last_update);
         texts.push(format!(
             "    name: {name}\n    state: {state}\n    description: {description}\n    last_update: {at}\n"
         ));
@@ -150,13 +155,14 @@ async fn describe(
 }
 
 pub async fn image(call: &Call) -> Done {
-    let (names, form) = (named(call)?, Form::read(&call.args)?);
+    let names = named(call)?;
+    let form = Form::read(&call.args)?;
     let pool = call.pool(&names).await?;
     let id = directory::id_of(&pool, &names.image)
         .await
         .tried(&format!("rbd: error opening image {}", names.image))?;
-    let (peers, daemons) =
-        (pool::peers(&pool).await.tried(FAILED)?, Daemon::all(call, &pool).await.unwrap_or_default());
+    let peers = pool::peers(&pool).await.tried(FAILED)?;
+    let daemons = Daemon::all(call, &pool).await.unwrap_or_default();
     let (mut fields, mut plain) = describe(&pool, &id, &peers, &daemons).await.map_err(|e| match e {
         Errno::ENOENT => Fail::wrong("mirroring not enabled on the image"),
         e => Fail::at(FAILED, e),
@@ -167,7 +173,8 @@ pub async fn image(call: &Call) -> Done {
     let mut nodes = Vec::new();
     plain.extend((!snaps.is_empty()).then_some("  snapshots:\n"));
     for snap in &snaps {
-        let ((peers, listed), name) = (peer_uuids(snap), header.snaps[&snap.id].info.name.as_str());
+        let (peers, listed) = peer_uuids(snap);
+        let name = header.snaps[&snap.id].info.name.as_str();
         plain += &format!(
             "    {} {name} ({}{listed})\n",
             snap.id.0,
@@ -181,13 +188,15 @@ pub async fn image(call: &Call) -> Done {
 }
 
 pub async fn pool(call: &Call) -> Done {
-    let (pool, form) = (call.pool(&Names::read_pool(&call.args, &mut 0)?).await?, Form::read(&call.args)?);
+    let pool = call.pool(&Names::read_pool(&call.args, &mut 0)?).await?;
+    let form = Form::read(&call.args)?;
     if pool::mode(&pool).await.tried(FAILED)? == PoolMode::Disabled {
         return Err(Fail::wrong("mirroring not enabled on the pool"));
     }
-    let (counts, peers) =
-        (pool::summary(&pool).await.tried(FAILED)?, pool::peers(&pool).await.tried(FAILED)?);
-    let (daemons, is_needed) = (Daemon::all(call, &pool).await, peers.iter().any(Peer::is_source));
+    let counts = pool::summary(&pool).await.tried(FAILED)?;
+    let peers = pool::peers(&pool).await.tried(FAILED)?;
+    let daemons = Daemon::all(call, &pool).await;
+    let is_needed = peers.iter().any(Peer::is_source);
     let of_daemons = match &daemons {
         Ok(all) => all.iter().map(Daemon::health).max().unwrap_or(if is_needed { WARNING } else { 0 }),
         Err(_) => 1,
@@ -197,7 +206,8 @@ pub async fn pool(call: &Call) -> Done {
         Replay::Error => ERROR,
         _ => WARNING,
     };
-    let (daemons, of_images) = (daemons.unwrap_or_default(), counts.keys().map(of_image).max().unwrap_or(0));
+    let daemons = daemons.unwrap_or_default();
+    let of_images = counts.keys().map(of_image).max().unwrap_or(0);
     let [all, of_daemons, of_images] =
         [of_daemons.max(of_images), of_daemons, of_images].map(|level| HEALTHS[level]);
     let total: u32 = counts.values().sum();

@@ -69,7 +69,8 @@ impl MemberList {
 
 /// The members with a store that the first one does not list, as after a restore, a recovery or a removal.
 fn former_members(layout: &Layout, count: usize) -> anyhow::Result<Vec<usize>> {
-    let (first, mut former) = (MemberList::load(layout, 0)?, Vec::new());
+    let first = MemberList::load(layout, 0)?;
+    let mut former = Vec::new();
     for n in (1..count).filter(|n| has_joined(layout, *n)) {
         let own = MemberList::load(layout, n)?;
         let stores = first.get(n).and_then(|listed| listed.node).zip(own.get(n).and_then(|own| own.node));
@@ -103,7 +104,8 @@ fn refuse_former_members(layout: &Layout, count: usize) -> anyhow::Result<()> {
 }
 
 async fn start(layout: &Layout, progress: &Progress, settings: &Settings, n: usize) -> anyhow::Result<()> {
-    let (daemon, listen) = (daemon(n), settings.members.get(n).map_or(settings.listen, |m| m.api));
+    let daemon = daemon(n);
+    let listen = settings.members.get(n).map_or(settings.listen, |m| m.api);
     let mut cloud = command(layout, "cloud", &daemon)?;
     cloud.args(["--listen", &listen.to_string()]);
     cloud.args((settings.tls && n == 0).then_some("--tls"));

@@ -128,7 +128,8 @@ pub async fn route(ceph: &Ceph, visit: &Visit, path: &[&str]) -> Outcome {
             let options = Field::checks("options", "Options", [("dmcrypt", "Encrypt it")]);
             let form = Form::new(visit, "Add", [host.free_disks(), options]).cancel(URL);
             submit(page(format!("Add a disk to {name}")), form, async |form| {
-                let (device, is_encrypted) = (form.get("device").into(), form.given("options").is_some());
+                let device = form.get("device").into();
+                let is_encrypted = form.given("options").is_some();
                 host.order(ceph, Task::Add { device, is_encrypted }).await
             })
             .await

@@ -47,7 +47,8 @@ fn read(form: &Form, settings: &Settings) -> Result<Schedule, String> {
     if form.get("name") == MANUAL {
         return Err("This name is taken.".into());
     }
-    let (timezone, store) = (form.given("timezone").filter(|zone| *zone != "UTC"), form.given("store"));
+    let timezone = form.given("timezone").filter(|zone| *zone != "UTC");
+    let store = form.given("store");
     timezone.map(TimeZone::get).transpose().map_err(|_| "There is no such timezone.")?;
     if store.is_some_and(|store| !settings.stores.contains_key(store)) {
         return Err("There is no such store.".into());

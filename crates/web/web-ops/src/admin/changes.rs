@@ -54,7 +54,8 @@ fn row(line: &Value) -> Row {
         None => words(&["method", "path", "action", "id"]),
     };
     let change = Change { sentence, detail };
-    let (time, project) = (Cell::time(line.text("time")), Cell::text(line["project"].text("name")));
+    let time = Cell::time(line.text("time"));
+    let project = Cell::text(line["project"].text("name"));
     Row::new("", [time, Cell::text(user), project, change.cell(), result, Cell::code(line.text("client"))])
 }
 

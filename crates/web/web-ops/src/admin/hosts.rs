@@ -109,7 +109,8 @@ pub async fn list(session: &Session, visit: &Visit) -> Outcome {
 }
 
 pub async fn show(session: &Session, visit: &Visit, name: &str) -> Outcome {
-    let (host, url) = (hypervisor(session, name).await?, below(URL, name));
+    let host = hypervisor(session, name).await?;
+    let url = below(URL, name);
     let servers = session.api.list::<Server>(&[("all_tenants", "1"), ("host", name)]).await?;
     let rows = servers.iter().map(|server| {
         let id = server.id.as_str();
@@ -133,7 +134,8 @@ pub async fn show(session: &Session, visit: &Visit, name: &str) -> Outcome {
 }
 
 pub async fn act(session: &Session, visit: &Visit, name: &str, action: &str) -> Outcome {
-    let (host, url) = (hypervisor(session, name).await?, below(URL, name));
+    let host = hypervisor(session, name).await?;
+    let url = below(URL, name);
     let service = &host.service.id;
     let page = |title| Page::new(title).under(name, &url);
     let confirm = |form: Form, question| form.confirm(question, vec![Cell::text(name)]).cancel(&url);

@@ -112,7 +112,8 @@ impl Sentence {
 
     /// For a user's request. One that is not known to have succeeded was only tried.
     pub fn of_request(line: &Value) -> Sentence {
-        let (path, method) = (resource_path(line.text("path")), line.text("method"));
+        let path = resource_path(line.text("path"));
+        let method = line.text("method");
         let (verb, object, id) = match path[..] {
             [] => (CHANGE, "the cloud".to_owned(), ""),
             ["tls"] => (CHANGE, "the settings of TLS".to_owned(), ""),

@@ -49,7 +49,8 @@ pub async fn pools(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
         BTreeMap::from_iter(df.iter().flat_map(|df| &df.pools).map(|pool| (PoolId(pool.id), &pool.stats)));
     let rates =
         rates.iter().flat_map(|all| all.iter()).map(|pool| (PoolId(pool.pool_id), &pool.client_io_rate));
-    let (rates, none) = (BTreeMap::from_iter(rates), || Cell::text(""));
+    let rates = BTreeMap::from_iter(rates);
+    let none = || Cell::text("");
     let rows = map.pools.iter().map(|(id, pool)| {
         let [iops, throughput] = rates.get(id).map_or([none(), none()], |rates| traffic(rates));
         let cells = [
@@ -83,7 +84,8 @@ pub async fn pgs(cluster: &Cluster, visit: &Visit, osd: Option<OsdId>) -> Result
         Column("Acting OSDs", ""),
         Column("Up OSDs", ""),
     ];
-    let (table, map) = (cluster.observer.pgs().await?, cluster.observer.map().await?);
+    let table = cluster.observer.pgs().await?;
+    let map = cluster.observer.map().await?;
     let (page, only) = match osd {
         Some(osd) => {
             let name = format!("osd.{}", osd.0);
@@ -101,7 +103,8 @@ pub async fn pgs(cluster: &Cluster, visit: &Visit, osd: Option<OsdId>) -> Result
         Cell::text(Vec::from_iter(all.iter().map(name)).join(", "))
     };
     let rows = pgs.into_iter().map(|(condition, pg)| {
-        let (id, state) = (Cell::code(pg.pgid.to_string()), Cell::badge(&pg.state, tone(condition)));
+        let id = Cell::code(pg.pgid.to_string());
+        let state = Cell::badge(&pg.state, tone(condition));
         let pool = Cell::text(map.pool_name(pg.pgid.pool).unwrap_or_default());
         Row::new("", [id, state, pool, osds(&pg.acting), osds(&pg.up)])
     });
@@ -112,7 +115,8 @@ pub async fn pgs(cluster: &Cluster, visit: &Visit, osd: Option<OsdId>) -> Result
 pub async fn file_systems(cluster: &Cluster) -> Result<Page, Error> {
     let observer = &cluster.observer;
     let (map, status, df) = tokio::join!(observer.map(), observer.status(), observer.df());
-    let (map, status) = (map?, status?);
+    let map = map?;
+    let status = status?;
     let mut all = BTreeMap::<&String, [Vec<PoolId>; 2]>::new();
     for (id, pool) in map.pools.iter() {
         for (role, name) in pool.application_metadata.get("cephfs").into_iter().flatten() {

@@ -51,7 +51,9 @@ impl Osds {
     }
 
     fn row(&self, cluster: &Cluster, node: &Node) -> Row {
-        let (crush, osd, none) = (&self.map.crush, OsdId(node.id), || Cell::text(""));
+        let crush = &self.map.crush;
+        let osd = OsdId(node.id);
+        let none = || Cell::text("");
         let below = crush.devices_under(node.id);
         let (kind, name, state) = if node.id >= 0 {
             ("", cluster.osd_link(osd), osd_state(&self.map, osd))

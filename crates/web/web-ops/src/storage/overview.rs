@@ -60,7 +60,8 @@ fn verdict(status: &Result<Rc<Status>, Error>) -> Cell {
 }
 
 fn facts(cluster: &Cluster, status: &Status) -> Block {
-    let (osds, pgs) = (&status.osdmap, &status.pgmap);
+    let osds = &status.osdmap;
+    let pgs = &status.pgmap;
     let link = |text: String, page| Cell::link(text, cluster.url(page));
     let states = pgs.pgs_by_state.iter().map(|pgs| {
         Cell::badge(

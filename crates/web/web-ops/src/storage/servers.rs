@@ -95,7 +95,8 @@ async fn former_pgs(cluster: &Cluster, osds: &[OsdId]) -> (Result<Vec<Rc<PgSet>>
 pub async fn summary(cluster: &Cluster) -> Option<Section> {
     cluster.impact.as_ref()?;
     let osds = Some(down(&*cluster.observer.map().await.ok()?)).filter(|osds| !osds.is_empty())?;
-    let ((sets, names), mut count) = (former_pgs(cluster, &osds).await, 0);
+    let (sets, names) = former_pgs(cluster, &osds).await;
+    let mut count = 0;
     let show = |all: Vec<Touched<'_>>| {
         count = all.len();
         let suffering = all.iter().filter(|server| server.condition != Some(Condition::Redundant));
@@ -145,7 +146,8 @@ fn images(cluster: &Cluster, disks: &[Read<'_>], table: Option<&PgTable>) -> Tab
                 Row::new("", cells)
             })),
             Err(e) => {
-                let (image, why) = (Cell::code(&disk.image), Cell::text(e.to_string()));
+                let image = Cell::code(&disk.image);
+                let why = Cell::text(e.to_string());
                 rows.push(Row::new(
                     "",
                     [name, image, pool(&disk.pool), why, Cell::text(""), condition(None)],
@@ -165,7 +167,8 @@ async fn osds(cluster: &Cluster, disks: &[Read<'_>], table: &PgTable) -> Result<
         table.by_osd().iter().map(|(osd, pgs)| (OsdId(*osd), pgs)).filter(|(osd, _)| map.is_up(*osd));
     let rows =
         down.iter().copied().zip(former.iter().map(|pgs| &**pgs)).chain(serving).filter_map(|(osd, held)| {
-            let (mut devices, mut pgs) = (Vec::new(), BTreeSet::<PgId>::new());
+            let mut devices = Vec::new();
+            let mut pgs = BTreeSet::<PgId>::new();
             for (disk, footprint) in disks {
                 for layer in footprint.iter().flat_map(|footprint| &footprint.layers) {
                     let shared = layer.pgs.intersection(held);
@@ -175,7 +178,8 @@ async fn osds(cluster: &Cluster, disks: &[Read<'_>], table: &PgTable) -> Result<
             }
             devices.dedup();
             (!pgs.is_empty()).then(|| {
-                let (disks, pgs) = (Cell::text(devices.join(", ")), Cell::number(pgs.len() as u64));
+                let disks = Cell::text(devices.join(", "));
+                let pgs = Cell::number(pgs.len() as u64);
                 Row::new("", [cluster.osd_link(osd), osd_state(&map, osd), osd_host(&map, osd), disks, pgs])
             })
         });
@@ -186,7 +190,8 @@ async fn osds(cluster: &Cluster, disks: &[Read<'_>], table: &PgTable) -> Result<
 pub async fn storage_of(cluster: &Cluster, server: &Server) -> Vec<Section> {
     let Some(impact) = &cluster.impact else { return Vec::new() };
     let reads = server.disks.iter().filter(|disk| disk.cluster == cluster.fsid).map(|disk| {
-        let (impact, owned) = (impact.clone(), disk.clone());
+        let impact = impact.clone();
+        let owned = disk.clone();
         (disk, tokio::task::spawn_local(async move { impact.footprint(&owned).await }))
     });
     let mut disks = Vec::new();

@@ -146,7 +146,8 @@ impl Resource {
         }
         let mut items = (self.calls.list)(s, &query).await?;
 
-        let (mut has_previous, mut has_next) = (!wanted.marker.is_empty(), items.len() > PAGE_ROWS);
+        let mut has_previous = !wanted.marker.is_empty();
+        let mut has_next = items.len() > PAGE_ROWS;
         items.truncate(PAGE_ROWS);
         if before.is_some() {
             items.reverse();

@@ -176,7 +176,8 @@ impl Network {
             IpAddr::V4(a) => (u128::from(a.to_bits()) << 96, 4),
             IpAddr::V6(a) => (a.to_bits(), 6),
         };
-        let ((a, fa), (b, fb)) = (bits(net), bits(sock.ip()));
+        let (a, fa) = bits(net);
+        let (b, fb) = bits(sock.ip());
         let mask = if len == 0 { 0 } else { u128::MAX << (128 - u32::from(len)) };
         fa == fb && a & mask == b & mask
     }

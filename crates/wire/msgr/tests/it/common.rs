@@ -210,7 +210,8 @@ impl Pair {
     }
     pub fn connect(&mut self, from: usize) -> SessionId {
         let to = &self.sides[1 - from];
-        let (addrs, kind) = (to.ep.my_addrs.clone(), to.name.kind);
+        let addrs = to.ep.my_addrs.clone();
+        let kind = to.name.kind;
         let s = &mut self.sides[from];
         let policy = s.ep.cfg.policy(kind);
         s.ep.connect(self.now, kind, &addrs, policy)
@@ -315,7 +316,9 @@ impl Pair {
             return;
         }
         link.fly = Default::default();
-        let (from, a, b) = (link.from, link.a, link.b);
+        let from = link.from;
+        let a = link.a;
+        let b = link.b;
         self.sides[from].ep.lost(now, a);
         self.sides[1 - from].ep.lost(now, b);
     }

@@ -47,7 +47,9 @@ fn endpoint(name: EntityName, policy: Policy) -> Endpoint {
 
 /// Feeds `bytes` one by one; answers the events seen and all that was written.
 fn feed(ep: &mut Endpoint, t: u64, bytes: &[u8], global_id: u64) -> (Vec<String>, Vec<u8>) {
-    let (mut log, mut written, mut buf) = (Vec::new(), Vec::new(), BytesMut::new());
+    let mut log = Vec::new();
+    let mut written = Vec::new();
+    let mut buf = BytesMut::new();
     for &b in bytes {
         buf.extend_from_slice(&[b]);
         ep.received(NOW, t, &mut buf);
@@ -114,7 +116,8 @@ fn a_stock_client_gets_its_session_and_the_same_bytes_as_from_stock() {
         assert_eq!(ours[&t], theirs[&t], "tag {t}");
     }
     // Same but for the global_seq, which counts connections.
-    let (a, b) = (&ours[&tag::SERVER_IDENT].segs[0], &theirs[&tag::SERVER_IDENT].segs[0]);
+    let a = &ours[&tag::SERVER_IDENT].segs[0];
+    let b = &theirs[&tag::SERVER_IDENT].segs[0];
     assert_eq!(a.len(), b.len());
     assert_eq!(a[..a.len() - 40], b[..b.len() - 40]);
     assert_eq!(a[a.len() - 32..], b[b.len() - 32..]);
@@ -137,7 +140,8 @@ fn a_stock_monitor_is_understood_and_gets_the_same_bytes_as_from_stock() {
     assert_eq!(ep.session(s).unwrap().peer_addrs, mon_addrs());
     assert!(ep.session(s).unwrap().policy.lossy, "the server decides");
     let written = [first, rest].concat();
-    let (ours, theirs) = (frames(&written), frames(C2S));
+    let ours = frames(&written);
+    let theirs = frames(C2S);
     assert_eq!(&written[..26], &C2S[..26], "banner");
     for t in [tag::HELLO, tag::AUTH_REQUEST, tag::AUTH_SIGNATURE] {
         assert_eq!(ours[&t], theirs[&t], "tag {t}");
@@ -146,8 +150,8 @@ fn a_stock_monitor_is_understood_and_gets_the_same_bytes_as_from_stock() {
 
 #[test]
 fn v1_bootstraps_are_understood_on_both_sides() {
-    let (c2s, s2c) =
-        (include_bytes!("../golden/stock_v1_none.c2s"), include_bytes!("../golden/stock_v1_none.s2c"));
+    let c2s = include_bytes!("../golden/stock_v1_none.c2s");
+    let s2c = include_bytes!("../golden/stock_v1_none.s2c");
     let mut ep = endpoint(EntityName::mon(0), Policy::stateless_server());
     ep.my_addrs = mon_addrs();
     let t = ep.accept(NOW, true, local(52262));

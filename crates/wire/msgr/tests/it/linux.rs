@@ -53,7 +53,9 @@ struct Server {
 fn serve(name: EntityName, stream: &[u8]) -> Server {
     let mut endpoint = Endpoint::new(crate::common::config(name), Box::new(|| 5));
     let transport = endpoint.accept(NOW, true, SocketAddr::from(([192, 0, 2, 2], 50000)));
-    let (mut session, mut received, mut buf) = (None, Vec::new(), BytesMut::new());
+    let mut session = None;
+    let mut received = Vec::new();
+    let mut buf = BytesMut::new();
     for byte in stream {
         buf.extend_from_slice(&[*byte]);
         endpoint.received(NOW, transport, &mut buf);

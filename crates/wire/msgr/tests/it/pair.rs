@@ -266,7 +266,8 @@ fn a_changed_byte_anywhere_in_the_handshake_is_noticed() {
     for dir in 0..2 {
         for at in 0..good.links[0].all[dir].len() {
             let p = run(Some((dir, at)));
-            let (client, server) = (&p.sides[0].log, &p.sides[1].log);
+            let client = &p.sides[0].log;
+            let server = &p.sides[1].log;
             assert!(!client.contains(&"connected".to_owned()), "dir {dir} byte {at}");
             // The server cannot know that its own identification was spoilt on the way; anything earlier it
             // must see.

@@ -39,7 +39,8 @@ fn is_same(kind: Kind, a: &str, b: &str) -> bool {
 /// An OSD's default, with a client's and stock's where they differ.
 fn defaults(option: &OptionDef) -> String {
     let of = |kind| Config::new(Identity::new(kind, "0")).raw(option.name).unwrap().1.to_owned();
-    let (daemon, client) = (of("osd"), of("client"));
+    let daemon = of("osd");
+    let client = of("client");
     let mut text = code(&daemon);
     if client != daemon {
         text += &format!(" (clients: {})", code(&client));

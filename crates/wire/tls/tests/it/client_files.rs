@@ -9,7 +9,8 @@ use tls_core::api::Roots;
 #[test]
 fn the_files_of_this_cloud_change_once() {
     let dir = tempfile::Builder::new().prefix("it's ").tempdir().unwrap();
-    let (openrc, yaml) = (dir.path().join("openrc"), dir.path().join("clouds.yaml"));
+    let openrc = dir.path().join("openrc");
+    let yaml = dir.path().join("clouds.yaml");
     let cloud = |name: &str, url: &str| format!("  {name}:\n    auth:\n      auth_url: {url}\n");
     let other = cloud("other", "http://b:1/v3");
     fs::write(&openrc, "export OS_AUTH_URL=\"http://a:1/v3\"\nexport OS_PASSWORD=p").unwrap();

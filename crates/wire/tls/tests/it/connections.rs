@@ -32,7 +32,8 @@ async fn download(acceptor: &Acceptor, trusted: &Authorities) -> io::Result<usiz
 
 #[tokio::test]
 async fn only_a_valid_member_of_the_pinned_ca_is_trusted() {
-    let (ours, other) = (authority::create(now()).unwrap(), authority::create(now()).unwrap());
+    let ours = authority::create(now()).unwrap();
+    let other = authority::create(now()).unwrap();
     let acceptor = Acceptor::default();
     let mut borrowed = member(&other.api, now());
     borrowed.chain += &ours.api.chain;

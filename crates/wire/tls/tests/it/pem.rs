@@ -11,7 +11,8 @@ fn issued() -> (Identity, Identity) {
 
 #[test]
 fn files_are_read_as_people_save_them() {
-    let ((good, ca), dir) = (issued(), tempfile::tempdir().unwrap());
+    let (good, ca) = issued();
+    let dir = tempfile::tempdir().unwrap();
     let leaf = good.chain.strip_suffix(&ca.chain).unwrap();
     let all = format!("{}{}", good.chain, good.key);
     let forms: [Vec<u8>; 8] = [
@@ -36,7 +37,8 @@ fn files_are_read_as_people_save_them() {
 
 #[test]
 fn a_refusal_names_its_cause() {
-    let ((good, ca), (other, other_ca)) = (issued(), issued());
+    let (good, ca) = issued();
+    let (other, other_ca) = issued();
     let refusal = |chain: &str, key: &str, at: i64| {
         format!("{:#}", pem::check(&Identity { chain: chain.into(), key: key.into() }, at).unwrap_err())
     };

@@ -19,7 +19,8 @@ fn set(names: &str) -> BTreeSet<String> {
 
 /// The agent's shell sends these reports, so the world's agents do not.
 fn report(w: &mut World, host: usize, report: AgentReport) {
-    let (path, secret) = (format!("/compute/agents/node-{host}/told"), w.hosts[host].secret.clone());
+    let path = format!("/compute/agents/node-{host}/told");
+    let secret = w.hosts[host].secret.clone();
     let number = w.send(Post, &path, &secret, "", &json!(report));
     w.run(1);
     assert_eq!(w.answers.remove(&number).map(|answer| answer.status), Some(204));

@@ -143,7 +143,8 @@ impl Scenario {
             println!("{:?} {method:?} {path} {body}: {} {}", w.now, answer.status, answer.value());
         }
         assert!(matches!(answer.status, 200..=204 | 400 | 404 | 409), "{path} {body}: {}", answer.value());
-        let (ledger, is_accepted) = (ledger(w), answer.status < 300);
+        let ledger = ledger(w);
+        let is_accepted = answer.status < 300;
         if loss.is_some() {
             ledger.withdraw();
         }
@@ -195,8 +196,11 @@ impl Scenario {
 
     /// Begins an action, unless it is refused.
     fn act(&mut self, name: &str) -> Option<Value> {
-        let (root, image) = (self.run.root.clone(), self.run.image.clone());
-        let (volume, copy, content) = (self.volume.clone(), self.copy.clone(), Some(Loss::Content));
+        let root = self.run.root.clone();
+        let image = self.run.image.clone();
+        let volume = self.volume.clone();
+        let copy = self.copy.clone();
+        let content = Some(Loss::Content);
         let attachments = format!("{SERVERS}/{}/os-volume_attachments", self.server);
         let writes = ledger(&mut self.run.w).writes;
         let answer = match name {
@@ -266,7 +270,8 @@ impl Scenario {
     /// Changes with each step of any action. Empty when none is under way.
     fn progress(&self) -> Option<Vec<String>> {
         let state = self.run.w.state()?;
-        let (all, s) = (&state.volume, self.record());
+        let all = &state.volume;
+        let s = self.record();
         let mut steps: Vec<_> =
             s.and_then(|s| Some(s.task.as_ref()?.steps.len().to_string())).into_iter().collect();
         steps.extend(
@@ -333,8 +338,11 @@ impl Scenario {
         self.act(if of_volume { "volume-attach" } else { first });
         self.run.w.run(25);
         for _ in 0..if self.spec.has_faults { 6 } else { 1 } {
-            let (w, any) = (&mut self.run.w, &ACTIONS[1..]);
-            let (actions, steps, is_reset) = (*w.rng.pick(any), w.rng.below(8), w.rng.one_in(2));
+            let w = &mut self.run.w;
+            let any = &ACTIONS[1..];
+            let actions = *w.rng.pick(any);
+            let steps = w.rng.below(8);
+            let is_reset = w.rng.one_in(2);
             for name in actions.iter().filter(|name| **name != "volume-delete") {
                 self.rest();
                 self.act(name);
@@ -350,7 +358,8 @@ impl Scenario {
     /// The first thing that is not as in a server that nothing has happened to.
     fn check(&mut self) -> Result<(), String> {
         same("the status", status(&mut self.run.w, &self.server).as_str(), "ACTIVE")?;
-        let (w, s) = (&self.run.w, self.record().ok_or("there is no leader")?);
+        let w = &self.run.w;
+        let s = self.record().ok_or("there is no leader")?;
         same("the task", &s.task, &None)?;
         same("what is kept of a resize", (&s.old_size, &s.next_host), (&None, &None))?;
         same("the rescue disk", &s.rescue, &None)?;
@@ -399,7 +408,8 @@ impl Scenario {
             w.set_fault_profile(super::MILD);
             (w.peers.unreliable, w.delayed, w.clumsy, w.members.mortal, w.members.lag) = (60, 30, 150, 5, 20);
         }
-        let (had_ended, of_volume) = (self.pass(steps), last.starts_with("volume-"));
+        let had_ended = self.pass(steps);
+        let of_volume = last.starts_with("volume-");
         // An order that is under way ends long after the interruption.
         self.run.w.stalled = self.run.w.now + Duration::from_secs(4);
         self.fault();
@@ -438,7 +448,9 @@ fn run_scenario(spec: ScenarioSpec, is_verbose: bool, plant: fn(&mut Ledger)) ->
 
 fn draw(seed: u64) -> ScenarioSpec {
     let mut rng = rng::Rng::new(seed);
-    let (actions, steps, has_root_volume) = (*rng.pick(ACTIONS), rng.below(7), rng.one_in(3));
+    let actions = *rng.pick(ACTIONS);
+    let steps = rng.below(7);
+    let has_root_volume = rng.one_in(3);
     // A deletion ends most of a story.
     let interruption = if rng.one_in(2) { Interruption::Reset } else { *rng.pick(&INTERRUPTIONS) };
     ScenarioSpec { seed, actions, steps, interruption, has_root_volume, has_faults: true }
@@ -464,7 +476,8 @@ fn no_write_is_lost_when_actions_are_broken_off_among_faults() {
 #[ignore = "cargo xtask sim --cloud runs it"]
 fn each_long_action_is_broken_off_at_each_step() {
     let only = std::env::var("CLOUD_ACTION").ok();
-    let (mut scenarios, mut findings) = (0, Vec::new());
+    let mut scenarios = 0;
+    let mut findings = Vec::new();
     for (n, &actions) in (0..).zip(ACTIONS) {
         let last = actions[actions.len() - 1];
         let roots: &[bool] = if last.starts_with("volume-") { &[false] } else { &[false, true] };

@@ -58,7 +58,8 @@ impl Daemon {
     pub(super) fn handle_block_copy(&mut self, request: &Request) -> Result<Bytes, Refusal> {
         match request.procedure().1 {
             BlockCopy::NUMBER => answer(request, |call: BlockCopy| {
-                let (uuid, to) = (call.domain.uuid, parse(&call.xml)?);
+                let uuid = call.domain.uuid;
+                let to = parse(&call.xml)?;
                 self.source(uuid, call.disk.clone())?;
                 self.check_secret(&to)?;
                 let live = self.idle(uuid)?;
@@ -77,7 +78,8 @@ impl Daemon {
                 })
             }),
             AbortBlockJob::NUMBER => answer(request, |call: AbortBlockJob| {
-                let (uuid, pivots) = (call.domain.uuid, call.flags & ABORT_PIVOT != 0);
+                let uuid = call.domain.uuid;
+                let pivots = call.flags & ABORT_PIVOT != 0;
                 let Some(job) = self.live(uuid)?.copies.get_mut(&call.disk) else {
                     return refuse(ErrorNumber::INVALID_ARG, "disk does not have an active block job");
                 };
@@ -146,7 +148,8 @@ impl Daemon {
         let (Some(job), Some(running)) = (live.copies.get(target), disk(&mut live.xml, target)) else {
             return;
         };
-        let (from, to) = (source(running), source(&job.to));
+        let from = source(running);
+        let to = source(&job.to);
         if knows {
             replace_source(running, &job.to);
             let defined = guest.defined.as_mut().and_then(|xml| disk(xml, target));

@@ -31,7 +31,8 @@ pub(crate) fn authorize(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a
     let mut osd = "r";
     let mut at = 0;
     while at < caps.len() {
-        let (path, cap) = (&caps[at], caps.get(at + 1));
+        let path = &caps[at];
+        let cap = caps.get(at + 1);
         // A directory without letters gets nothing; stock says no more of it.
         let Some(cap) = cap else { break };
         at += 2;

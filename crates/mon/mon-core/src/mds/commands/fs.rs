@@ -142,7 +142,8 @@ fn pool_named(osd: &osd::Pending<'_>, name: &str) -> Result<PoolId, Fail> {
 }
 
 fn new(v: &View, volatile: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
-    let (meta_name, data_name) = (need(a, "metadata")?, need(a, "data")?);
+    let meta_name = need(a, "metadata")?;
+    let data_name = need(a, "data")?;
     let meta = pool_named(&d.osd, &meta_name)?;
     let data = pool_named(&d.osd, &data_name)?;
     if data.0 == 0 {

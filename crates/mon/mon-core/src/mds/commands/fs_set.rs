@@ -35,7 +35,9 @@ fn int(var: &str, v: &str) -> Result<i64, (Errno, String)> {
 
 pub(crate) fn set(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(&d.mds, a)?;
-    let (name, var, val) = (a.text("fs_name"), need(a, "var")?, a.text("val"));
+    let name = a.text("fs_name");
+    let var = need(a, "var")?;
+    let val = a.text("val");
     if val.is_empty() && var != "balancer" {
         return fail(Errno::EINVAL, "");
     }
@@ -205,7 +207,8 @@ fn set_value(m: &mut MdsMap, var: &str, val: &str, a: &CommandRequest) -> Result
 
 pub(crate) fn required_client_features(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest) -> Answer {
     let fscid = fs_arg(mds, a)?;
-    let (op, val) = (need(a, "subop")?, need(a, "val")?);
+    let op = need(a, "subop")?;
+    let val = need(a, "val")?;
     let named = json::CLIENT_FEATURES.iter().position(|n| *n == val && *n != "reserved");
     let bit = match named {
         Some(b) => b,

@@ -43,7 +43,9 @@ pub(crate) fn peer_add(_: &View, mds: &mut mds::Pending<'_>, a: &CommandRequest)
     if !mirrored(mds, fscid) {
         return fail(Errno::EINVAL, format!("Mirroring not enabled for filesystem '{}'", a.text("fs_name")));
     }
-    let (uuid, spec, fs) = (need(a, "uuid")?, need(a, "remote_cluster_spec")?, need(a, "remote_fs_name")?);
+    let uuid = need(a, "uuid")?;
+    let spec = need(a, "remote_cluster_spec")?;
+    let fs = need(a, "remote_fs_name")?;
     let Some((client, cluster)) = spec.split_once('@').filter(|(c, s)| !c.is_empty() && !s.is_empty()) else {
         return fail(Errno::EINVAL, "invalid remote cluster spec -- should be <client>@<cluster>");
     };

@@ -132,7 +132,8 @@ fn list(v: &View, a: &CommandRequest) -> Answer {
         render(a, &rows.collect(), lines)
     };
     let map = &v.osd.map;
-    let (mut output, ranges) = (part(&map.blocklist, "addr")?, part(&map.range_blocklist, "range")?);
+    let mut output = part(&map.blocklist, "addr")?;
+    let ranges = part(&map.range_blocklist, "range")?;
     output.data.extend(ranges.data);
     output.outs = format!("listed {} entries", map.blocklist.len() + map.range_blocklist.len());
     Ok(output)

@@ -265,7 +265,9 @@ fn rule_dump(v: &View, a: &CommandRequest) -> Answer {
 }
 
 fn rule_create(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (name, root, kind) = (need(a, "name")?, need(a, "root")?, need(a, "type")?);
+    let name = need(a, "name")?;
+    let root = need(a, "root")?;
+    let kind = need(a, "type")?;
     if osd.peek().crush.rule_id(&name).is_some() {
         return text_outs("", format!("rule {name} already exists"));
     }
@@ -298,7 +300,8 @@ fn rule_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
 }
 
 fn rule_rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (s, d) = (need(a, "srcname")?, need(a, "dstname")?);
+    let s = need(a, "srcname")?;
+    let d = need(a, "dstname")?;
     let c = &osd.peek().crush;
     if c.rule_id(&s).is_none() && c.rule_id(&d).is_some() {
         return text_outs("", format!("already renamed to '{d}'"));
@@ -365,7 +368,8 @@ fn ls(v: &View, a: &CommandRequest) -> Answer {
 }
 
 fn add_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (name, kind) = (need(a, "name")?, need(a, "type")?);
+    let name = need(a, "name")?;
+    let kind = need(a, "type")?;
     if osd.peek().crush.item_id(&name).is_some() {
         return text_outs("", format!("bucket '{name}' already exists"));
     }
@@ -384,7 +388,8 @@ fn add_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answe
 }
 
 fn rename_bucket(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (s, d) = (need(a, "srcname")?, need(a, "dstname")?);
+    let s = need(a, "srcname")?;
+    let d = need(a, "dstname")?;
     let c = &osd.peek().crush;
     if c.item_id(&s).is_none() {
         if c.item_id(&d).is_some() {
@@ -453,7 +458,8 @@ fn link(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
 }
 
 fn swap(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (s, d) = (need(a, "source")?, need(a, "dest")?);
+    let s = need(a, "source")?;
+    let d = need(a, "dest")?;
     let c = &osd.peek().crush;
     let (Some(x), Some(y)) = (c.item_id(&s), c.item_id(&d)) else {
         let missing =
@@ -623,7 +629,8 @@ fn join(ids: &[i32]) -> String {
 
 /// The OSDs that `ids` name, and stock's words for those that it passes over.
 fn osds_or_warnings(osd: &osd::Pending<'_>, a: &CommandRequest) -> (Vec<i32>, String) {
-    let (mut ids, mut warnings) = (Vec::new(), String::new());
+    let mut ids = Vec::new();
+    let mut warnings = String::new();
     for w in a.list("ids") {
         match w.strip_prefix("osd.").unwrap_or(&w).parse::<i32>() {
             _ if matches!(w.as_str(), "any" | "all" | "*") => {

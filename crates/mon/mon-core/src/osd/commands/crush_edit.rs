@@ -32,7 +32,8 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 ];
 
 fn set_tunable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (name, value) = (need(a, "tunable")?, need_int(a, "value")?);
+    let name = need(a, "tunable")?;
+    let value = need_int(a, "value")?;
     if name != "straw_calc_version" {
         return fail(Errno::EINVAL, format!("unrecognized tunable '{name}'"));
     }
@@ -83,7 +84,8 @@ fn class_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer 
 }
 
 fn class_rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (from, to) = (need(a, "srcname")?, need(a, "dstname")?);
+    let from = need(a, "srcname")?;
+    let to = need(a, "dstname")?;
     let c = &osd.peek().crush;
     match (c.class_id(&from), c.class_id(&to)) {
         (None, Some(_)) => return text_outs("", format!("already renamed to '{to}'")),
@@ -143,7 +145,8 @@ pub(super) fn prepare_erasure_rule(
         return Err((Errno::EOPNOTSUPP, format!("rules of the plugin {plugin} are not supported")));
     }
     let of = |k: &str, default: &str| p.get(k).filter(|v| !v.is_empty()).cloned().unwrap_or(default.into());
-    let (root, domain) = (of("crush-root", "default"), of("crush-failure-domain", "host"));
+    let root = of("crush-root", "default");
+    let domain = of("crush-failure-domain", "host");
     let class = of("crush-device-class", "");
     let num = |k: &str| p.get(k).and_then(|v| v.parse::<u8>().ok()).unwrap_or(2);
     let max = num("k").saturating_add(num("m")).max(3);

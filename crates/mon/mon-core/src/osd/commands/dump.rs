@@ -100,11 +100,9 @@ pub(crate) fn pool_line(id: PoolId, name: &str, p: &PgPool) -> String {
         s += &format!(" pg_num_pending {}", p.pg_num_pending);
     }
     s += &format!(" autoscale_mode {} last_change {}", autoscale::name(p.pg_autoscale_mode), p.last_change);
-    let (a, b, c) = (
-        p.last_force_op_resend.0,
-        p.last_force_op_resend_prenautilus.0,
-        p.last_force_op_resend_preluminous.0,
-    );
+    let a = p.last_force_op_resend.0;
+    let b = p.last_force_op_resend_prenautilus.0;
+    let c = p.last_force_op_resend_preluminous.0;
     if a + b + c != 0 {
         s += &format!(" lfor {a}/{b}/{c}");
     }
@@ -157,8 +155,10 @@ fn addr_at(v: &[AddrVec], o: OsdId) -> AddrVec {
 /// One OSD as `osd dump` and `osd info` have it.
 pub(crate) fn osd_json(m: &OsdMap, o: OsdId) -> Value {
     let i = m.info(o).copied().unwrap_or_default();
-    let (c, k) = (addr_at(&m.client_addrs, o), addr_at(&m.cluster_addrs, o));
-    let (b, f) = (addr_at(&m.hb_back_addrs, o), addr_at(&m.hb_front_addrs, o));
+    let c = addr_at(&m.client_addrs, o);
+    let k = addr_at(&m.cluster_addrs, o);
+    let b = addr_at(&m.hb_back_addrs, o);
+    let f = addr_at(&m.hb_front_addrs, o);
     json!({
         "osd": o.0, "uuid": m.uuid(o).unwrap_or_default().to_string(), "up": u8::from(m.is_up(o)), "in": u8::from(m.is_in(o)),
         "weight": f64::from(m.weight_of(o)) / f64::from(WEIGHT_IN), "primary_affinity": f64::from(m.primary_affinity(o)) / 65536.0,

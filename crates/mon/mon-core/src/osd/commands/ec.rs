@@ -149,7 +149,8 @@ fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
         );
         return Err((Errno::ENOENT, text));
     }
-    let (k, m) = (int(p, "k", 7)?, int(p, "m", 3)?);
+    let k = int(p, "k", 7)?;
+    let m = int(p, "m", 3)?;
     match plugin.as_str() {
         "jerasure" | "isa" | "shec" | "clay" => {
             if k < 2 {

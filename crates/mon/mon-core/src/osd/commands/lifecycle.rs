@@ -158,8 +158,8 @@ fn new(_: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequest
     {
         return fail(Errno::EEXIST, format!("key for {name} exists but does not match"));
     }
-    let (lockbox_name, luks_name) =
-        (format!("client.osd-lockbox.{uuid}"), format!("dm-crypt/osd/{uuid}/luks"));
+    let lockbox_name = format!("client.osd-lockbox.{uuid}");
+    let luks_name = format!("dm-crypt/osd/{uuid}/luks");
     // An OSD that is there already is given no key afterwards: who asks again must ask for the same.
     let unknown = |entity: &str| d.auth.entities.get(entity).is_none();
     if have.is_some() && (key.is_some() && unknown(&name) || lockbox.is_some() && unknown(&lockbox_name)) {
@@ -319,7 +319,8 @@ fn remove(osd: &mut osd::Pending<'_>, o: OsdId) {
 fn rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let ids = parse_ids(osd, a)?;
     let mut removed = Vec::new();
-    let (mut text, mut busy) = (String::new(), false);
+    let mut text = String::new();
+    let mut busy = false;
     for o in ids {
         if !osd.peek().exists(o) {
             text += &format!("osd.{o} does not exist. ");
@@ -496,7 +497,9 @@ fn group(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     if who.is_empty() {
         return fail(Errno::EINVAL, "must specify at least one or more targets to set/unset");
     }
-    let (mut osds, mut nodes, mut classes) = (Vec::new(), Vec::new(), Vec::new());
+    let mut osds = Vec::new();
+    let mut nodes = Vec::new();
+    let mut classes = Vec::new();
     let mut text = String::new();
     let m = osd.peek();
     for w in &who {

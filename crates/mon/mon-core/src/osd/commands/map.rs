@@ -198,7 +198,8 @@ fn find(v: &View, a: &CommandRequest) -> Answer {
 }
 
 fn map(v: &View, a: &CommandRequest) -> Answer {
-    let (pool, object) = (need(a, "pool")?, need(a, "object")?);
+    let pool = need(a, "pool")?;
+    let object = need(a, "object")?;
     let nspace = a.text("nspace");
     let m = &v.osd.map;
     let Some(id) = m.pool_by_name(&pool) else {
@@ -215,7 +216,8 @@ fn map(v: &View, a: &CommandRequest) -> Answer {
     let nums = |l: &[OsdId]| -> Vec<i32> { l.iter().map(|o| o.0).collect() };
     let full = if nspace.is_empty() { object.clone() } else { format!("{nspace}/{object}") };
     let p = |o: Option<OsdId>| o.map_or(-1, |o| o.0);
-    let (up, acting) = (p(w.up_primary), p(w.acting_primary));
+    let up = p(w.up_primary);
+    let acting = p(w.acting_primary);
     let out = json!({
         "epoch": m.epoch.0, "pool": pool, "pool_id": id.0, "objname": full, "raw_pgid": raw.to_string(), "pgid": pg.to_string(),
         "up": nums(&w.up), "up_primary": up, "acting": nums(&w.acting), "acting_primary": acting,
@@ -243,7 +245,8 @@ fn pg_map(v: &View, a: &CommandRequest) -> Answer {
     };
     let w = m.pg_to_up_acting_osds(pg).unwrap_or_default();
     let nums = |l: &[OsdId]| -> Vec<i32> { l.iter().map(|o| o.0).collect() };
-    let (up, acting) = (osd_list(&w.up), osd_list(&w.acting));
+    let up = osd_list(&w.up);
+    let acting = osd_list(&w.acting);
     let out = json!({
         "epoch": m.epoch.0, "raw_pgid": raw.to_string(), "pgid": pg.to_string(), "up": nums(&w.up), "acting": nums(&w.acting),
     });
@@ -292,7 +295,8 @@ fn utilization(v: &View, a: &CommandRequest) -> Answer {
 }
 
 fn numa(v: &View, a: &CommandRequest) -> Answer {
-    let (l, r) = (Align::Left, Align::Right);
+    let l = Align::Left;
+    let r = Align::Right;
     let mut t = TextTable::new();
     for (h, al) in [("OSD", r), ("HOST", l), ("NETWORK", r), ("STORAGE", r), ("AFFINITY", r), ("CPUS", l)] {
         t.define(h, l, al);

@@ -257,7 +257,8 @@ fn delete(v: &View, _: &VolatileState, d: &mut PendingState<'_>, a: &CommandRequ
 }
 
 fn rename(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
-    let (s, d) = (need(a, "srcpool")?, need(a, "destpool")?);
+    let s = need(a, "srcpool")?;
+    let d = need(a, "destpool")?;
     let m = osd.peek();
     match (m.pool_by_name(&s), m.pool_by_name(&d)) {
         (None, Some(_)) => {
@@ -308,7 +309,8 @@ fn mksnap(v: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
 
 /// Stages a pool snapshot.
 pub(crate) fn prepare_mksnap(v: &View, osd: &mut osd::Pending<'_>, id: PoolId, name: &str) {
-    let (now, epoch) = (v.now, v.osd.map.epoch.next());
+    let now = v.now;
+    let epoch = v.osd.map.epoch.next();
     if let Some(p) = osd.pool_mut(id) {
         p.flags |= flag::POOL_SNAPS;
         p.snap_seq = SnapId(p.snap_seq.0 + 1);
@@ -458,7 +460,9 @@ fn app_disable(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
 
 fn app_set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
-    let (app, key, value) = (need(a, "app")?, need(a, "key")?, a.text("value"));
+    let app = need(a, "app")?;
+    let key = need(a, "key")?;
+    let value = a.text("value");
     if !enabled(osd, id, &app) {
         return fail(Errno::ENOENT, format!("application '{app}' is not enabled on pool '{pool}'"));
     }
@@ -480,7 +484,8 @@ fn app_set(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
 
 fn app_rm(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answer {
     let (id, pool) = pool_arg(osd, a)?;
-    let (app, key) = (need(a, "app")?, need(a, "key")?);
+    let app = need(a, "app")?;
+    let key = need(a, "key")?;
     if !enabled(osd, id, &app) {
         return fail(Errno::ENOENT, format!("application '{app}' is not enabled on pool '{pool}'"));
     }

@@ -40,7 +40,8 @@ pub(super) fn redundancy(v: &View, map: &OsdMap, a: &CommandRequest) -> Checked<
         )));
     }
     // A profile has at most 127 shards.
-    let (k, m) = (code.k as u8, code.m as u8);
+    let k = code.k as u8;
+    let m = code.m as u8;
     Ok(Redundancy::Erasure { profile: name, k, m, stripe_width: u32::from(k) * chunk as u32 })
 }
 

@@ -138,7 +138,8 @@ fn tree(v: &View, a: &CommandRequest) -> Answer {
         out["stray"] = stray_json.into();
     }
     render(a, &out, || {
-        let (l, r) = (Align::Left, Align::Right);
+        let l = Align::Left;
+        let r = Align::Right;
         let mut t = TextTable::new()
             .column("ID", l, r)
             .column("CLASS", l, r)
@@ -210,7 +211,8 @@ fn crush_tree(v: &View, a: &CommandRequest) -> Answer {
         .collect();
     let out = json!({"nodes": list, "stray": []});
     render(a, &out, || {
-        let (l, r) = (Align::Left, Align::Right);
+        let l = Align::Left;
+        let r = Align::Right;
         let mut t = TextTable::new().column("ID", l, r).column("CLASS", l, r).column("WEIGHT", l, r);
         for (name, _) in &sets {
             t.define(name, l, r);

@@ -47,7 +47,8 @@ fn exists(osd: &osd::Pending<'_>, o: OsdId) -> Result<(), (Errno, String)> {
 
 fn count(osd: &osd::Pending<'_>, pg: PgId, n: usize) -> Result<(), (Errno, String)> {
     let p = osd.peek().pool(pg.pool).cloned().unwrap_or_default();
-    let (min, max) = (usize::from(p.min_size), usize::from(p.size));
+    let min = usize::from(p.min_size);
+    let max = usize::from(p.size);
     if p.is_erasure() && n != max {
         let text = format!("pg {pg} is erasure coded: name an osd for each of its {max} shards");
         return Err((Errno::EINVAL, text));
@@ -180,7 +181,8 @@ fn upmap_items(_: &View, osd: &mut osd::Pending<'_>, a: &CommandRequest) -> Answ
     }
     let (mut items, mut text): (Vec<(OsdId, OsdId)>, String) = Default::default();
     for p in osds.chunks(2) {
-        let (from, to) = (p[0], p[1]);
+        let from = p[0];
+        let to = p[1];
         if from == to {
             text += &format!("from osd.{from} == to osd.{to}, ");
             continue;

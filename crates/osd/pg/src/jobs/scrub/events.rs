@@ -93,9 +93,12 @@ impl Pg {
     pub(crate) fn reset_scrub(&mut self, ctx: &mut PgCtx<'_>) {
         self.apply_deferred_missing();
 
-        let (interval, is_primary, whoami) = (self.interval(), self.is_primary(), self.whoami);
+        let interval = self.interval();
+        let is_primary = self.is_primary();
+        let whoami = self.whoami;
         let scrub = &mut self.scrub;
-        let (run, member) = (scrub.run.take(), scrub.member.take());
+        let run = scrub.run.take();
+        let member = scrub.member.take();
         if run.is_some() || member.is_some() {
             ctx.scrubs.release(self.pgid);
         }
@@ -112,7 +115,8 @@ impl Pg {
         if self.scrub.record.serial == EVersion::ZERO {
             // The schedule counts from now, so that PGs from before scrubs existed are not all overdue at
             // once. Any member's real record has a higher serial.
-            let (stamp, serial) = (ctx.now, EVersion::new(0, 1));
+            let stamp = ctx.now;
+            let serial = EVersion::new(0, 1);
             let first =
                 ScrubRecord { serial, stamp, deep_stamp: stamp, clean_stamp: stamp, ..Default::default() };
             self.store_scrub_record(ctx, first);

@@ -137,7 +137,9 @@ impl ScrubFindings {
             }
         }
         for (copy, _) in family.iter().filter_map(|verdict| verdict.selected.as_ref()) {
-            let (keys, bytes, config) = (copy.omap_keys, copy.omap_bytes, &ctx.scrubs.config);
+            let keys = copy.omap_keys;
+            let bytes = copy.omap_bytes;
+            let config = &ctx.scrubs.config;
             if keys > config.large_omap_keys || bytes > config.large_omap_bytes {
                 self.large_omap_objects += 1;
                 let facts =

@@ -59,14 +59,16 @@ impl Pg {
         if findings.shallow_errors > 0 && !were_estimates {
             return;
         }
-        let (mut parts, mut differ) = (Vec::new(), false);
+        let mut parts = Vec::new();
+        let mut differ = false;
         for ((kept, name), (got, _)) in counted(counters).into_iter().zip(counted(&mut findings.counters)) {
             parts.push(format!("{got}/{kept} {name}"));
             differ |= *kept != *got;
             *kept = *got;
         }
         if differ && !were_estimates {
-            let (pgid, name) = (self.pgid, findings.kind.name());
+            let pgid = self.pgid;
+            let name = findings.kind.name();
             let text = format!("{pgid} {name} : stat mismatch, got {}: corrected", parts.join(", "));
             ctx.out.push(PgEffect::ClusterLog { error: false, text });
         }

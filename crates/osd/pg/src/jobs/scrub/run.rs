@@ -71,7 +71,8 @@ impl Pg {
     }
 
     pub(super) fn start_scrub(&mut self, ctx: &mut PgCtx<'_>, due: DueScrub) {
-        let (kind, requested) = (due.kind, !due.scheduled);
+        let kind = due.kind;
+        let requested = !due.scheduled;
         self.scrub.request = None;
         ctx.scrubs.lead(self.pgid);
         self.scrub.run = Some(Box::new(Run {
@@ -167,7 +168,8 @@ impl Pg {
             }
             Phase::Listing(fetch) if fetch.is_pending() => return Progress::Waits,
             Phase::Listing(fetch) => {
-                let (store, config) = (&*ctx.store, &ctx.scrubs.config);
+                let store = &*ctx.store;
+                let config = &ctx.scrubs.config;
                 let size =
                     if run.contended { config.chunk_min.min(config.chunk_max) } else { config.chunk_max };
                 let size = size.clamp(1, CHUNK_MAX) as usize;

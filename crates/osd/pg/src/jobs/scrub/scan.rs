@@ -87,7 +87,9 @@ impl Scanner {
                 }
                 self.paid = true;
             }
-            let (store, config, oid) = (&*ctx.store, &ctx.scrubs.config, &self.object.oid);
+            let store = &*ctx.store;
+            let config = &ctx.scrubs.config;
+            let oid = &self.object.oid;
             let piece = attempt(store, &mut self.fetch, || read(store, coll, oid, next, config))?;
             self.next = self.next.take().and_then(|done| self.absorb(done, piece));
             let is_data = matches!(self.next, Some(Next::Data { .. }));

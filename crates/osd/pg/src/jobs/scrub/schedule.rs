@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn flags_and_a_pools_intervals_are_obeyed() {
-        let (scrubs, plain) = (Scrubs::default(), ScrubPolicy::default());
+        let scrubs = Scrubs::default();
+        let plain = ScrubPolicy::default();
         assert_eq!(due(100, true, ScrubPolicy { no_scrub: true, ..plain }, &scrubs), (0, 0));
         assert_eq!(due(168, false, ScrubPolicy { no_scrub: true, ..plain }, &scrubs), (0, 1000));
         assert_eq!(due(168, false, ScrubPolicy { no_deep_scrub: true, ..plain }, &scrubs), (1000, 0));

@@ -72,8 +72,8 @@ impl Scrub {
     }
     /// The change that stores the record, if there is one.
     pub fn save(&self, coll: CollId, pgid: SpgId) -> Option<TxnOp> {
-        let (name, value) =
-            (Bytes::from_static(RECORD_ATTR), denc::to_bytes(&self.record, denc::Features::ALL));
+        let name = Bytes::from_static(RECORD_ATTR);
+        let value = denc::to_bytes(&self.record, denc::Features::ALL);
         (self.record.serial != EVersion::ZERO).then(|| TxnOp::SetAttr {
             coll,
             oid: meta_object(pgid),

@@ -23,7 +23,8 @@ impl Sim {
         let stored = Pg::load(self.init(n), map, &node.store).unwrap();
         assert!(stored.log().entries().eq(pg.log().entries()));
         // The oldest batch may hold a few dups that the memory has dropped.
-        let (all, known): (Vec<_>, Vec<_>) = (stored.log().dups().collect(), pg.log().dups().collect());
+        let all: Vec<_> = stored.log().dups().collect();
+        let known: Vec<_> = pg.log().dups().collect();
         assert!(all.ends_with(&known) && all.len() < known.len() + 25);
         let facts = |i: &PgInfo| {
             (

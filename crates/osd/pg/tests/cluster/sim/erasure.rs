@@ -46,7 +46,8 @@ impl Sim {
     pub(super) fn check_parity(&self, acting: &[OsdId]) {
         let Some(ErasurePool { profile, .. }) = self.o.erasure else { return };
         let of = |osd: &OsdId| contents(&self.nodes[osd.0 as usize].store);
-        let (shards, code): (Vec<_>, _) = (acting.iter().map(of).collect(), ec::Code::new(profile));
+        let shards: Vec<_> = acting.iter().map(of).collect();
+        let code = ec::Code::new(profile);
         let rows: Vec<&[u8]> = (0..profile.m).map(|parity| code.parity_row(parity)).collect();
         for oid in shards[0].keys() {
             let bytes: Vec<&[u8]> = shards.iter().map(|shard| &shard[oid].0[..]).collect();

@@ -246,7 +246,8 @@ fn a_receiver_with_clients_of_its_own_slows_an_idle_primary() {
         let pauses = sim.jobs.sent.iter().flatten().filter(|(.., msg)| matches!(msg, PgMsg::Pause(_)));
         (starts[OBJECTS - 1] - starts[0], pauses.count())
     };
-    let (idle, busy) = (duration(false), duration(true));
+    let idle = duration(false);
+    let busy = duration(true);
     assert_eq!(idle.1, 0);
     assert!(busy.1 >= 2 * OBJECTS && busy.0 >= 8 * 2 * (OBJECTS - AT_ONCE - 1) as u64, "{busy:?}");
     assert!(idle.0 < busy.0, "{idle:?} {busy:?}");

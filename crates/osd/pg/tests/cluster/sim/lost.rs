@@ -74,7 +74,8 @@ impl Sim {
 
     fn request(&mut self, oid: HObject, op: OsdOp, flags: u32) {
         self.next_token += 1;
-        let (tid, snapc) = (self.next_token, self.clients[0].snapc.clone());
+        let tid = self.next_token;
+        let snapc = self.clients[0].snapc.clone();
         let op = ClientOp {
             session: SessionId(0),
             tid,
