@@ -5,7 +5,6 @@ use cls::{ClsContext, OmapPage};
 use std::collections::BTreeMap;
 use types::{EntityAddr, EntityName, EntityType, Errno, ReqId, SnapContext, SnapId, Utime};
 
-/// The object.
 #[derive(Debug, Default)]
 pub struct MemoryObject {
     exists: bool,

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use denc::{Decode, Encode, Features};
 use messages::{Message, MsgHeader, Payload};
 
-/// One target.
 #[derive(Clone, Copy)]
 pub struct Target {
     /// Name on the command line.

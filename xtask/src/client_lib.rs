@@ -59,7 +59,6 @@ fn link(from: &Path, to: &Path) -> anyhow::Result<()> {
     )
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let profile = match args.join(" ").as_str() {
         "" => Profile::Dev,

@@ -142,7 +142,6 @@ fn prepare(binary: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     })
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let keep = util::take_flag(&mut args, "--keep");

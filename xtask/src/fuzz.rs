@@ -43,7 +43,6 @@ fn run_one(
     Ok((output, result.is_ok()))
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let short = util::take_flag(&mut args, "--short");

@@ -38,7 +38,6 @@ pub fn build(folder: &str) -> anyhow::Result<PathBuf> {
     Ok(work.with_file_name("guest.raw"))
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask guest");
     packages::ensure(packages::CLIENTS)?;

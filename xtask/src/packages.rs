@@ -34,7 +34,6 @@ pub const ISCSI: &[&str] = &["libiscsi-bin", "tgt"];
 /// The peer of the iSCSI benchmark, and what builds its load.
 pub const ISCSI_LOAD: &[&str] = &["tgt", "tgt-rbd", "gcc", "libc6-dev", "libiscsi-dev"];
 
-/// A client of S3.
 pub const S3_CLIENT: &[&str] = &["python3-boto3"];
 
 /// The peer of the S3 benchmark.

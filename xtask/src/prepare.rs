@@ -26,7 +26,6 @@ fn install_for(tier: Tier) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     match args {
         [] => {

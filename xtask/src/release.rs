@@ -55,7 +55,6 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
     release.append()
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let flag = args.join(" ");
     ensure!(matches!(flag.as_str(), "" | "--dry-run" | "--save"), USAGE);

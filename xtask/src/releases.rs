@@ -11,7 +11,6 @@ const LIST: &str = "tests/releases/releases.txt";
 /// The verdicts that are kept in the repository.
 pub const SAVED_VERDICTS: &str = "tests/releases/verdicts.tsv";
 
-/// A release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     /// As `0.3`.

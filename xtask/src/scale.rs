@@ -359,7 +359,6 @@ fn tables(f: &Found) -> (String, Vec<String>) {
     (t, missed)
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {

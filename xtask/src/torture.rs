@@ -248,7 +248,6 @@ fn cloud(c: &Cluster, kills: u64, seed: u64, is_real: bool) -> anyhow::Result<()
     util::run_limited(&mut script, Duration::from_secs(300 + 10 * kills))
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };

@@ -304,7 +304,6 @@ fn compare(stock: &Figures, ours: &Figures) -> String {
     text + &verdict::table(&checks)
 }
 
-/// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut count = |flag, default, step: u64| -> anyhow::Result<u64> {
         let count = util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)?;

@@ -29,7 +29,6 @@ fn figures(output: &str, change: &str) -> anyhow::Result<[f64; 2]> {
     Ok([few?, many?])
 }
 
-/// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let rounds: u32 =
         util::take_value(&mut args, "--rounds")?.map_or(Ok(21), |n| n.parse()).context(USAGE)?;

@@ -65,7 +65,6 @@ fn report(jobs: &[Job]) -> String {
     text + &verdict::table(&checks)
 }
 
-/// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut number = |flag, default| -> anyhow::Result<u64> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)

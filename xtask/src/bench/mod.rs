@@ -349,7 +349,6 @@ fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {

@@ -78,7 +78,6 @@ fn tables(stock: &[Figures], ours: &[Figures]) -> String {
     text + &verdict::table(&checks)
 }
 
-/// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mib: u32 = util::take_value(&mut args, "--mib")?.map_or(Ok(1024), |n| n.parse()).context(USAGE)?;
     let only = util::take_value(&mut args, "--only")?;

@@ -37,7 +37,6 @@ fn report(lines: &Lines) -> String {
     format!("{text}\n{}", verdict::table(&checks))
 }
 
-/// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let rounds: usize =
         util::take_value(&mut args, "--rounds")?.map_or(Ok(ROUNDS), |n| n.parse()).context(USAGE)?;

@@ -50,7 +50,6 @@ fn measure(commit: &str) -> anyhow::Result<[f64; 2]> {
     Ok(figures)
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask bench --short-tier");
     let last = releases::find("last")?.context("there is no release")?;

@@ -127,7 +127,6 @@ fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(Strin
     Ok((text, missed))
 }
 
-/// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)

@@ -128,7 +128,6 @@ fn run_tier(tier: Tier, flags: &Flags, subjects: &[String]) -> anyhow::Result<()
     report::report(outcomes, start.elapsed())
 }
 
-/// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut parts = args.splitn(2, |word| word == "--");
     let mut args = parts.next().unwrap_or_default().to_vec();

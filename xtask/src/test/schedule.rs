@@ -29,7 +29,6 @@ pub struct Needs {
 /// What a machine has.
 #[derive(Clone, Copy, Debug)]
 pub struct Capacity {
-    /// Its cores.
     pub cores: f64,
     /// Its free memory.
     pub memory_mib: u64,
@@ -46,7 +45,6 @@ enum State {
 /// What the queue does next, with the job's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Start it.
     Start(usize),
     /// It fails without a run, because a job before it has failed.
     Abandon(usize),

@@ -20,7 +20,6 @@ use Runs::{Both, Long, Short};
 /// runs beside a plain cluster and its command lines.
 pub type Row = (&'static str, &'static str, Runs, u32, f64);
 
-/// The scripts.
 pub const SCRIPTS: &[Row] = &[
     ("a_asok", "mon", Short, 10, 0.7),
     ("b_ours", "tools", Long, 40, 0.8),

@@ -102,7 +102,6 @@ impl CommandRequest {
             _ => None,
         }
     }
-    /// A float.
     pub fn float(&self, name: &str) -> Option<f64> {
         match self.map.get(name)? {
             Value::Number(n) => n.as_f64(),

@@ -145,7 +145,6 @@ impl CrushMap {
         m
     }
 
-    /// Name of a type.
     pub fn type_name(&self, kind: i32) -> Option<&str> {
         self.type_map.get(&kind).map(String::as_str)
     }
@@ -172,7 +171,6 @@ impl CrushMap {
     fn id_of(&self, name: &str) -> Result<i32, CrushError> {
         self.item_id(name).ok_or_else(|| CrushError::NoSuchName(name.to_owned()))
     }
-    /// Id of a rule.
     pub fn rule_id(&self, name: &str) -> Option<i32> {
         self.rule_name_map.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }

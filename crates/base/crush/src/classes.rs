@@ -12,11 +12,9 @@ type ClassBuckets = BTreeMap<i32, BTreeMap<i32, i32>>;
 type SetSums = BTreeMap<i64, BTreeMap<i32, Vec<u32>>>;
 
 impl CrushMap {
-    /// Id of a class.
     pub fn class_id(&self, name: &str) -> Option<i32> {
         self.class_name.iter().find(|(_, n)| *n == name).map(|(id, _)| *id)
     }
-    /// Class of a device.
     pub fn device_class(&self, device: i32) -> Option<&str> {
         self.class_name.get(self.class_map.get(&device)?).map(String::as_str)
     }

@@ -43,7 +43,6 @@ pub enum CrushError {
     ClassBound {
         /// The device.
         osd: i32,
-        /// Its class.
         class: String,
     },
     /// No rule has this name (ENOENT).

@@ -129,7 +129,6 @@ impl Bucket {
         }
     }
 
-    /// Items with their weights.
     pub fn items_with_weights(&self) -> impl Iterator<Item = (i32, u32)> + '_ {
         self.items.iter().enumerate().map(|(pos, item)| (*item, self.item_weight(pos)))
     }
@@ -147,7 +146,6 @@ pub struct Step {
 }
 
 /// Opcodes of rule steps (`crush_opcodes`).
-#[allow(missing_docs)]
 pub mod op {
     pub const NOOP: u32 = 0;
     pub const TAKE: u32 = 1;
@@ -274,13 +272,11 @@ pub struct CrushMap {
     pub type_map: BTreeMap<i32, String>,
     /// Names of devices and buckets.
     pub name_map: BTreeMap<i32, String>,
-    /// Names of rules.
     pub rule_name_map: BTreeMap<i32, String>,
     /// Retry limits and versions.
     pub tunables: Tunables,
     /// Device class of devices.
     pub class_map: BTreeMap<i32, i32>,
-    /// Class names.
     pub class_name: BTreeMap<i32, String>,
     /// Shadow bucket by bucket and class.
     pub class_bucket: BTreeMap<i32, BTreeMap<i32, i32>>,

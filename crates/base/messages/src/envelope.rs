@@ -31,7 +31,6 @@ pub struct MsgHeader {
 /// A message with its three parts. Cloning shares the bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Message {
-    /// Header.
     pub header: MsgHeader,
     /// Who sent it: filled in by the receiving messenger from the session, never from the bytes.
     pub src: EntityName,

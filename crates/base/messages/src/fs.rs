@@ -105,13 +105,11 @@ pub struct MMdsBeacon {
     pub paxos: PaxosHeader,
     /// Cluster.
     pub fsid: Fsid,
-    /// Its global id.
     pub global_id: u64,
     /// State that it wants ([`types::mdsmap::state`]).
     pub state: i32,
     /// Comes back in the answer.
     pub seq: u64,
-    /// Its name.
     pub name: String,
     /// On-disk features that it knows.
     pub compat: CompatSet,

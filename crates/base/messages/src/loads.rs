@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 pub mod key {
     /// `client.4123`.
     pub const CLIENT: u8 = 0;
-    /// The client's address.
     pub const CLIENT_ADDRESS: u8 = 1;
     /// The pool's number.
     pub const POOL: u8 = 2;
@@ -19,7 +18,6 @@ pub mod key {
     pub const NAMESPACE: u8 = 3;
     /// The OSD's number.
     pub const OSD: u8 = 4;
-    /// The PG.
     pub const PG: u8 = 5;
     /// The object's name.
     pub const OBJECT: u8 = 6;
@@ -35,7 +33,6 @@ pub mod counter {
     pub const READ_OPS: u8 = 2;
     /// Bytes written.
     pub const WRITE_BYTES: u8 = 4;
-    /// Bytes read.
     pub const READ_BYTES: u8 = 5;
     /// Time that writes took, in nanoseconds.
     pub const WRITE_LATENCY: u8 = 7;
@@ -215,7 +212,6 @@ pub enum Metrics<T> {
     /// There is none.
     #[default]
     Absent,
-    /// An OSD's.
     Osd(T),
     /// Another daemon's.
     Other(Bytes),

@@ -68,7 +68,6 @@ pub struct PerfCounterType {
     pub nick: String,
     /// `perfcounter_type_d` bits.
     pub kind: u8,
-    /// Priority.
     pub priority: u8,
     /// 0 bytes, 1 none.
     pub unit: u8,
@@ -271,7 +270,6 @@ message! {
 /// `mgropen` (0x700): a daemon starts a session with the manager.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct MMgrOpen {
-    /// Daemon.
     pub daemon_name: String,
     /// Service; empty means the kind of entity.
     pub service_name: String,

@@ -71,7 +71,6 @@ impl Decode for SubItem {
 
 /// What a pool operation does (`POOL_OP_*`).
 pub mod pool_op {
-    #![allow(missing_docs)]
     pub const CREATE: u32 = 0x01;
     pub const DELETE: u32 = 0x02;
     pub const AUID_CHANGE: u32 = 0x03;

@@ -11,21 +11,18 @@ use types::{Epoch, Fsid, HObject, SpgId, Utime};
 
 /// Why a `watch_notify` is sent (`CEPH_WATCH_EVENT_*`).
 pub mod watch_event {
-    #![allow(missing_docs)]
     pub const NOTIFY: u8 = 1;
     pub const NOTIFY_COMPLETE: u8 = 2;
     pub const DISCONNECT: u8 = 3;
 }
 /// What an `osd_backoff` says (`CEPH_OSD_BACKOFF_OP_*`).
 pub mod backoff_op {
-    #![allow(missing_docs)]
     pub const BLOCK: u8 = 1;
     pub const ACK_BLOCK: u8 = 2;
     pub const UNBLOCK: u8 = 3;
 }
 /// What an `osd_ping` says.
 pub mod ping_op {
-    #![allow(missing_docs)]
     pub const HEARTBEAT: u8 = 0;
     pub const START_HEARTBEAT: u8 = 1;
     pub const YOU_DIED: u8 = 2;

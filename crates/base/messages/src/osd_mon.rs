@@ -15,7 +15,6 @@ use types::{AddrVec, EVersion, Epoch, Fsid, OsdId, PgId, PoolId, SnapId, SpgId, 
 
 /// Bits of [`MOsdFailure::flags`].
 pub mod failure_flags {
-    #![allow(missing_docs)]
     /// Set: it failed; not set: it is alive after all.
     pub const FAILED: u8 = 1;
     /// Known to be dead, not just silent.
@@ -28,7 +27,6 @@ pub type PgCreated = (Epoch, Utime);
 /// History and past intervals of a PG that an OSD shall create.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct PgCreateExtra {
-    /// History.
     pub history: PgHistory,
     /// Past intervals: empty unless the PG's mapping has changed since it was ordered.
     pub past_intervals: PastIntervals,

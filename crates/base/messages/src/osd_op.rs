@@ -28,7 +28,6 @@ pub struct MOsdOp {
     pub hash: u32,
     /// The client's map epoch.
     pub epoch: Epoch,
-    /// Flags.
     pub flags: OsdFlags,
     /// Identity of the request when it was sent on behalf of another; else only `inc` is set. Use
     /// [`MOsdOp::request_id`].

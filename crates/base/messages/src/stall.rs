@@ -16,9 +16,7 @@ const OPERATION_SHIFT: u8 = 4;
 /// What a device was asked to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// A read.
     Read = 0,
-    /// A write.
     Write = 1,
     /// A flush of what was written.
     Sync = 2,

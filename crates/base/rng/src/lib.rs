@@ -5,7 +5,6 @@
 
 use core::time::Duration;
 
-/// See the module's documentation.
 #[derive(Debug, Clone)]
 pub struct Rng(u64);
 

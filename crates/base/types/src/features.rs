@@ -5,7 +5,6 @@
 pub const INCARNATION_1: u64 = 0;
 /// Incarnation 2 (jewel and later).
 pub const INCARNATION_2: u64 = 1 << 57;
-/// Incarnation 3.
 pub const INCARNATION_3: u64 = (1 << 57) | (1 << 28);
 
 /// The features that every 16.2.15 peer advertises (seen on the wire), and that we advertise.

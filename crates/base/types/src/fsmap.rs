@@ -46,9 +46,7 @@ impl Decode for MirrorPeer {
 pub struct Filesystem {
     /// Its id.
     pub fscid: i32,
-    /// Its map.
     pub mds_map: MdsMap,
-    /// It is mirrored.
     pub mirrored: bool,
     /// To whom.
     pub mirror_peers: Vec<MirrorPeer>,
@@ -285,7 +283,6 @@ impl Decode for FsMap {
 pub struct FsInfo {
     /// Id.
     pub cid: i32,
-    /// Name.
     pub name: String,
 }
 impl Encode for FsInfo {

@@ -25,7 +25,6 @@ pub struct HObject {
     pub max: bool,
     /// Namespace.
     pub nspace: Bytes,
-    /// Pool.
     pub pool: PoolId,
 }
 
@@ -208,7 +207,6 @@ impl fmt::Debug for HObject {
 /// name.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct ObjectLocator {
-    /// Pool.
     pub pool: PoolId,
     /// Locator key; empty means the object's name.
     pub key: Bytes,

@@ -103,7 +103,6 @@ impl fmt::Debug for SnapId {
 /// Kinds of entity (`CEPH_ENTITY_TYPE_*`). A byte on the wire; a u32 in cephx.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EntityType(pub u8);
-#[allow(missing_docs)]
 impl EntityType {
     pub const MON: EntityType = EntityType(0x01);
     pub const MDS: EntityType = EntityType(0x02);
@@ -145,7 +144,6 @@ impl fmt::Debug for EntityType {
 /// A session's entity: type and number (`entity_name_t`; a client's number is its global_id).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EntityName {
-    /// Kind of entity.
     pub kind: EntityType,
     /// Its number: rank, OSD id or global_id; -1 when not known yet.
     pub num: i64,
@@ -196,7 +194,6 @@ impl fmt::Debug for EntityName {
 /// A placement group: pool and seed (`pg_t`). Prints `pool.seed` with the seed in hex.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct PgId {
-    /// The pool.
     pub pool: PoolId,
     /// The PG's number in the pool (or, in a raw pg, the whole object hash).
     pub seed: u32,
@@ -250,9 +247,7 @@ impl FromStr for PgId {
 /// A PG with its shard (`spg_t`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct SpgId {
-    /// The PG.
     pub pg: PgId,
-    /// Its shard.
     pub shard: ShardId,
 }
 impl SpgId {

@@ -8,9 +8,7 @@ use std::fmt;
 /// `common/entity_name.h`). The id is empty for `mon.`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct AuthName {
-    /// Kind of entity.
     pub kind: EntityType,
-    /// Its id.
     pub id: String,
 }
 impl AuthName {
@@ -57,7 +55,6 @@ impl Decode for AuthName {
 /// Severity of an entry (`clog_type`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct LogPrio(pub u16);
-#[allow(missing_docs)]
 impl LogPrio {
     pub const DEBUG: LogPrio = LogPrio(0);
     pub const INFO: LogPrio = LogPrio(1);

@@ -10,7 +10,6 @@ use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a daemon, or the one that it shall take (`MDSMap::DaemonState`): the values that travel.
-#[allow(missing_docs)]
 pub mod state {
     pub const NULL: i32 = -10;
     pub const DNE: i32 = 0;
@@ -54,7 +53,6 @@ pub mod state {
 }
 
 /// Flags of a file system (`CEPH_MDSMAP_*`).
-#[allow(missing_docs)]
 pub mod flag {
     pub const NOT_JOINABLE: u32 = 1 << 0;
     pub const ALLOW_SNAPS: u32 = 1 << 1;
@@ -139,7 +137,6 @@ impl Decode for FeatureBits {
 pub struct MdsInfo {
     /// Its global id: a daemon that starts again is another one.
     pub global_id: u64,
-    /// Its name.
     pub name: String,
     /// The rank it serves, or [`RANK_NONE`].
     pub rank: i32,
@@ -159,7 +156,6 @@ pub struct MdsInfo {
     pub mds_features: u64,
     /// File system that it prefers; -1 for none.
     pub join_fscid: i32,
-    /// Its flags.
     pub flags: u64,
     /// On-disk features it knows.
     pub compat: CompatSet,
@@ -285,7 +281,6 @@ pub struct MdsMap {
     pub cas_pool: i64,
     /// On-disk features.
     pub compat: CompatSet,
-    /// The metadata pool.
     pub metadata_pool: i64,
     /// When it was made.
     pub created: Utime,
@@ -313,7 +308,6 @@ pub struct MdsMap {
     pub inline_data_enabled: bool,
     /// There is a file system here.
     pub enabled: bool,
-    /// Its name.
     pub fs_name: String,
     /// Ranks whose metadata is damaged.
     pub damaged: BTreeSet<i32>,

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// One option of a module (`MgrMap::ModuleOption`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ModuleOption {
-    /// Name.
     pub name: String,
     /// `Option::type_t`.
     pub kind: u8,
@@ -27,7 +26,6 @@ pub struct ModuleOption {
     pub desc: String,
     /// More lines.
     pub long_desc: String,
-    /// Tags.
     pub tags: BTreeSet<String>,
     /// Related options.
     pub see_also: BTreeSet<String>,
@@ -74,13 +72,11 @@ impl Decode for ModuleOption {
 /// One module that a manager has (`MgrMap::ModuleInfo`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ModuleInfo {
-    /// Name.
     pub name: String,
     /// Its dependencies are there.
     pub can_run: bool,
     /// Why it cannot run.
     pub error_string: String,
-    /// Its options.
     pub module_options: BTreeMap<String, ModuleOption>,
 }
 impl Encode for ModuleInfo {
@@ -115,11 +111,8 @@ fn names(modules: &[ModuleInfo]) -> BTreeSet<&String> {
 pub struct StandbyInfo {
     /// Its global id.
     pub gid: u64,
-    /// Its name.
     pub name: String,
-    /// Its modules.
     pub available_modules: Vec<ModuleInfo>,
-    /// Its features.
     pub mgr_features: u64,
 }
 impl Encode for StandbyInfo {
@@ -160,11 +153,9 @@ pub struct MgrMap {
     pub active_addrs: AddrVec,
     /// It listens.
     pub available: bool,
-    /// Its name.
     pub active_name: String,
     /// When it became active.
     pub active_change: Utime,
-    /// Its features.
     pub active_mgr_features: u64,
     /// Clients that it runs itself, by name and address: two parallel lists on the wire.
     pub clients: Vec<(String, AddrVec)>,

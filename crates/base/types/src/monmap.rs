@@ -119,7 +119,6 @@ pub struct MonMap {
     pub strategy: u8,
     /// Monitors that may not lead.
     pub disallowed_leaders: BTreeSet<String>,
-    /// Stretch mode.
     pub stretch_mode_enabled: bool,
     /// Stretch mode's tie breaker.
     pub tiebreaker_mon: String,

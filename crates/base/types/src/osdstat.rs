@@ -8,13 +8,11 @@ use std::collections::BTreeMap;
 /// Round trip times of heartbeats to one OSD on one network, in microseconds: over 1, 5 and 15 minutes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct PingTimes {
-    /// Averages.
     pub average: [u32; 3],
     /// Smallest.
     pub min: [u32; 3],
     /// Largest.
     pub max: [u32; 3],
-    /// Last one.
     pub last: u32,
 }
 impl Encode for PingTimes {
@@ -84,7 +82,6 @@ pub struct OsdStat {
     pub statfs: StoreStatfs,
     /// Alerts of the store, by OSD and name.
     pub os_alerts: BTreeMap<OsdId, BTreeMap<String, String>>,
-    /// Shards repaired.
     pub num_shards_repaired: i64,
     /// OSDs in a sum.
     pub num_osds: u32,

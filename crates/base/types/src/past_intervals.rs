@@ -16,9 +16,7 @@ const NONE: u8 = 0;
 /// An interval in which writes may have been acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RwInterval {
-    /// Its first epoch.
     pub first: Epoch,
-    /// Its last epoch.
     pub last: Epoch,
     /// The acting set.
     pub acting: BTreeSet<PgShard>,

@@ -33,7 +33,6 @@ impl Decode for PgCount {
 /// Sums over all PGs and OSDs.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PgMapDigest {
-    /// PGs.
     pub num_pg: i64,
     /// Active ones.
     pub num_pg_active: i64,
@@ -47,11 +46,8 @@ pub struct PgMapDigest {
     pub pg_sum: PoolStat,
     /// Over all OSDs.
     pub osd_sum: OsdStat,
-    /// PGs by state.
     pub num_pg_by_state: BTreeMap<u64, i32>,
-    /// PGs by OSD.
     pub num_pg_by_osd: BTreeMap<OsdId, PgCount>,
-    /// PGs by pool.
     pub num_pg_by_pool: BTreeMap<PoolId, i64>,
     /// Newest report of each OSD, by number.
     pub osd_last_seq: Vec<u64>,

@@ -14,13 +14,10 @@ use std::fmt;
 /// An OSD with the EC shard that it holds (`pg_shard_t`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PgShard {
-    /// The OSD.
     pub osd: OsdId,
-    /// The shard.
     pub shard: ShardId,
 }
 impl PgShard {
-    /// A replica.
     pub const fn replica(osd: OsdId) -> PgShard {
         PgShard { osd, shard: ShardId::NO_SHARD }
     }
@@ -280,7 +277,6 @@ pub mod pg_state {
 
 /// A PG's statistics, as its primary reports them (`pg_stat_t`).
 #[derive(Clone, PartialEq, Debug, Default)]
-#[allow(missing_docs)]
 pub struct PgStat {
     pub version: EVersion,
     /// With `reported_epoch`: orders reports.

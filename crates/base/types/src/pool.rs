@@ -29,7 +29,6 @@ pub fn stable_mask(n: u32) -> u32 {
 }
 
 /// Pool flags (`pg_pool_t::FLAG_*`).
-#[allow(missing_docs)]
 pub mod flag {
     pub const HASHPSPOOL: u64 = 1 << 0;
     pub const FULL: u64 = 1 << 1;
@@ -102,7 +101,6 @@ pub enum PoolOpt {
 }
 
 /// Keys of [`PoolOpts`] (`pool_opts_t::key_t`).
-#[allow(missing_docs)]
 pub mod opt {
     pub const SCRUB_MIN_INTERVAL: i32 = 0;
     pub const SCRUB_MAX_INTERVAL: i32 = 1;
@@ -210,11 +208,9 @@ impl Decode for PoolOpts {
 /// A pool snapshot (`pool_snap_info_t`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PoolSnapInfo {
-    /// Id.
     pub snap: SnapId,
     /// When it was made.
     pub stamp: Utime,
-    /// Name.
     pub name: String,
 }
 impl Encode for PoolSnapInfo {
@@ -251,7 +247,6 @@ pub enum HitSetParams {
         fpp_micro: u32,
         /// Objects the filter is sized for.
         target_size: u64,
-        /// Seed.
         seed: u64,
     },
 }
@@ -297,7 +292,6 @@ impl Decode for HitSetParams {
 
 /// The last PG merge, for OSDs that were down through it (`pg_merge_meta_t`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[allow(missing_docs)]
 pub struct PgMergeMeta {
     pub source_pgid: PgId,
     pub ready_epoch: Epoch,
@@ -334,7 +328,6 @@ impl Decode for PgMergeMeta {
 }
 
 /// `pg_autoscale_mode_t`.
-#[allow(missing_docs)]
 pub mod autoscale {
     pub const OFF: u8 = 0;
     pub const WARN: u8 = 1;
@@ -352,7 +345,6 @@ pub mod autoscale {
 
 /// A pool (`pg_pool_t`). [`PgPool::default`] is stock's default-constructed one.
 #[derive(Clone, PartialEq, Debug)]
-#[allow(missing_docs)]
 pub struct PgPool {
     pub kind: PoolType,
     pub size: u8,

@@ -52,7 +52,6 @@ impl Decode for ServiceDaemon {
 /// One service (`ServiceMap::Service`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Service {
-    /// Its daemons.
     pub daemons: BTreeMap<String, ServiceDaemon>,
     /// One line.
     pub summary: String,
@@ -103,7 +102,6 @@ impl Decode for ServiceMap {
 /// How bad something is (`health_status_t`). The worst comes first: the status of several checks is the least
 /// of theirs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-#[allow(missing_docs)]
 pub enum HealthStatus {
     Err = 0,
     Warn = 1,

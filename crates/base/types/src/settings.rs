@@ -11,7 +11,6 @@ use std::time::Duration;
 /// No option is a longer time than this.
 const SECONDS_MAX: f64 = 1e9;
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// By option, from the configuration file and the command line.

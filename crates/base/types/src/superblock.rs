@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 /// An OSD's identity and the maps it has.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct OsdSuperblock {
-    /// Cluster.
     pub cluster_fsid: Fsid,
     /// Its number.
     pub whoami: OsdId,

@@ -24,7 +24,6 @@ struct State {
     is_cancelled: bool,
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct Completion {
     state: Mutex<State>,
@@ -98,7 +97,6 @@ impl Completion {
     pub fn request(&self) -> u64 {
         self.request.load(Ordering::Relaxed)
     }
-    /// Sets it.
     pub fn set_request(&self, id: u64) {
         self.request.store(id, Ordering::Relaxed);
     }
@@ -119,7 +117,6 @@ impl Completion {
             state.waiting -= 1;
         }
     }
-    /// Waits for the result.
     pub fn wait_for_result(&self) {
         self.wait(|s| s.result.is_some());
     }

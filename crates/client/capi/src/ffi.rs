@@ -491,7 +491,6 @@ impl Default for Arg {
     }
 }
 impl Arg {
-    /// None.
     pub const NONE: Arg = Arg(std::ptr::null_mut());
 
     /// What the program gave, for its functions that are no completions.

@@ -10,7 +10,6 @@ use std::thread::{self, JoinHandle};
 /// A callback.
 type Job = Box<dyn FnOnce() + Send>;
 
-/// See the module's documentation.
 pub struct Finisher {
     name: &'static str,
     running: Mutex<Option<(Sender<Job>, JoinHandle<()>)>>,

@@ -39,10 +39,8 @@ pub(crate) struct Digest {
     pub value: Vec<u8>,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Its version.
     pub version: Version,
     /// Where the disk's own bytes begin.
     pub data_offset: u64,

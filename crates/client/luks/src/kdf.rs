@@ -38,7 +38,6 @@ impl Hash {
         let all = [Hash::Sha1, Hash::Sha256, Hash::Sha512];
         all.into_iter().find(|h| h.name() == name).ok_or(LuksError::Unsupported("the hash function"))
     }
-    /// Its name.
     pub fn name(self) -> &'static str {
         match self {
             Hash::Sha1 => "sha1",
@@ -79,7 +78,6 @@ pub enum Cost {
         /// How often.
         rounds: u32,
     },
-    /// Argon2.
     Argon2 {
         /// `argon2id`; otherwise `argon2i`.
         id: bool,
@@ -92,7 +90,6 @@ pub enum Cost {
     },
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kdf {
     cost: Cost,

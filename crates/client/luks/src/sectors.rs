@@ -63,7 +63,6 @@ enum Cipher {
     Aes256(Box<Xts<Aes256>>),
 }
 
-/// See the module's documentation.
 pub struct Sectors {
     size: usize,
     cipher: Cipher,

@@ -75,7 +75,6 @@ enum Login {
     Proven,
 }
 
-/// See the module's documentation.
 pub struct MonLink {
     messenger: Messenger,
     tickets: Rc<RefCell<TicketStore>>,

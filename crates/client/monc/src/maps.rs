@@ -12,7 +12,6 @@ use types::osdmap::OsdMap;
 /// Log entries that wait for their reader; older ones are dropped.
 const LOG_MAX: usize = 100_000;
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct Maps {
     wants: BTreeMap<String, SubItem>,
@@ -20,7 +19,6 @@ pub struct Maps {
     pub mon: Option<Rc<MonMap>>,
     /// Managers.
     pub mgr: Option<Rc<MgrMap>>,
-    /// OSDs.
     pub osd: Option<Rc<OsdMap>>,
     /// File systems.
     pub fs: Option<Rc<FsMap>>,

@@ -13,7 +13,6 @@ const FLUSH: Duration = Duration::from_millis(10);
 /// What a daemon says of itself.
 #[derive(Clone, Debug, Default)]
 pub struct Service {
-    /// The service.
     pub service: String,
     /// The daemon's name in it.
     pub daemon: String,

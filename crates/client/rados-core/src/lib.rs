@@ -13,6 +13,7 @@
 //! Not here: the login and the choice of a monitor (`monc`), and the meaning of an object's bytes.
 
 #![forbid(unsafe_code)]
+#![warn(missing_docs)]
 
 mod access;
 mod client;

@@ -13,6 +13,8 @@
 //! clock round it: [`Local`] on the caller's thread, and [`Cluster`], which any thread can use with any async
 //! runtime.
 
+#![warn(missing_docs)]
+
 mod admin;
 mod cluster;
 mod conf;

@@ -10,6 +10,7 @@
 //! with a cache.
 
 #![forbid(unsafe_code)]
+#![warn(missing_docs)]
 
 mod builder;
 mod cache;

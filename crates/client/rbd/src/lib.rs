@@ -14,6 +14,8 @@
 //! Ring 3. `rbd-core` knows what an image is. Here it runs on the client's thread ([`rados::Cluster`]), and
 //! [`Image`] is a handle for all threads.
 
+#![warn(missing_docs)]
+
 pub mod encryption;
 pub mod mirror;
 

@@ -14,7 +14,6 @@ macro_rules! request {
         }
     )*) => {$(
         $(#[$meta])*
-        #[allow(missing_docs)]
         pub struct $name { $($(#[$doc])* pub $field: <$form as $crate::Wire>::Value,)* }
 
         impl $crate::Wire for $name {
@@ -59,7 +58,6 @@ macro_rules! response {
         }
     )*) => {$(
         $(#[$meta])*
-        #[allow(missing_docs)]
         pub struct $name { $($(#[$doc])* pub $field: <$form as $crate::Wire>::Value,)* }
 
         impl $crate::Wire for $name {
@@ -96,7 +94,6 @@ macro_rules! view {
         pub struct $name:ident { $($(#[$doc:meta])* $field:ident: $form:ty $(as $wire:literal)?,)* }
     )*) => {$(
         $(#[$meta])*
-        #[allow(missing_docs)]
         pub struct $name { $($(#[$doc])* pub $field: <$form as $crate::Wire>::Value,)* }
 
         impl $crate::Wire for $name {
@@ -151,7 +148,6 @@ macro_rules! choice {
     )*) => {$(
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[allow(missing_docs)]
         pub enum $name { $($(#[$attribute])* $variant,)* }
 
         impl $name {

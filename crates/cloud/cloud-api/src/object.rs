@@ -22,7 +22,6 @@ pub enum Extent {
 pub trait Record: Wire<Value = Self> + Sized {
     /// What becomes of other fields.
     const EXTENT: Extent;
-    /// Takes its fields.
     fn take_fields(reader: &mut Reader<'_>) -> Result<Self, Invalid>;
 }
 

@@ -152,7 +152,6 @@ pub fn is_uuid(text: &str) -> bool {
     digits.len() == 32 && digits.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
-/// A UUID.
 pub struct Uuid;
 
 impl Wire for Uuid {

@@ -87,7 +87,6 @@ impl Property {
 /// What is wrong with a part of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Its value.
     Value,
     /// It is an object that lacks this field.
     Missing(String),

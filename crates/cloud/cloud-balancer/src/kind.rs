@@ -11,7 +11,6 @@ use hostnet_core::balancer::settings::Action;
 use http_core::Fault;
 use std::collections::BTreeSet;
 
-/// One kind of resource.
 pub trait ResourceKind: Settings + 'static {
     /// Its form in responses.
     type View: network::Resource;

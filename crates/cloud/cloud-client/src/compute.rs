@@ -18,7 +18,6 @@ use serde_json::json;
 
 /// An action on a server that has no result. Without a host, the scheduler chooses one.
 #[derive(Clone, Copy)]
-#[allow(missing_docs)]
 pub enum ServerAction<'a> {
     Start,
     Stop,

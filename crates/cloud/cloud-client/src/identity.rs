@@ -122,7 +122,6 @@ impl Api {
             .returning::<Ec2Key>()
     }
 
-    /// Deletes one.
     pub fn delete_ec2_key(&self, access: &IdOf<Ec2Key>) -> Call<'_, ()> {
         self.of_own_user(Method::Delete, &format!("/credentials/OS-EC2/{}", escape(access)))
             .returning_nothing()
@@ -148,7 +147,6 @@ impl Api {
             .returning::<ApplicationCredential>()
     }
 
-    /// Deletes one.
     pub fn delete_application_credential(&self, id: &IdOf<ApplicationCredential>) -> Call<'_, ()> {
         self.of_own_user(Method::Delete, &format!("/application_credentials/{}", escape(id)))
             .returning_nothing()

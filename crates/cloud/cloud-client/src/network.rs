@@ -15,7 +15,6 @@ use serde_json::json;
 pub enum RouterInterface<'a> {
     /// The subnet whose gateway it is.
     Subnet(&'a IdOf<Subnet>),
-    /// Its port.
     Port(&'a IdOf<Port>),
 }
 

@@ -16,7 +16,6 @@ pub struct Openrc {
 }
 
 impl Openrc {
-    /// Reads it.
     pub fn read(path: &Path) -> anyhow::Result<Openrc> {
         let text =
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 
 /// A service that keeps quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum QuotaService {
     Compute,
     Volume,

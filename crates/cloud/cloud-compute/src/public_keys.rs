@@ -9,7 +9,6 @@ use base64::engine::general_purpose::STANDARD;
 
 /// Why a text is no public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "each has its message")]
 pub enum KeyError {
     #[error("it does not begin with a known type of key, such as ssh-ed25519 or ssh-rsa")]
     UnknownType,

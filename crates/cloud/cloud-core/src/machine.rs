@@ -104,7 +104,6 @@ struct Waiting {
     answer: Answer,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Cloud {
     /// As the program was last told.

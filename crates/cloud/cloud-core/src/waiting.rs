@@ -16,7 +16,6 @@ pub enum RequestOrigin {
     Member(SessionId, u64),
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug)]
 pub struct InFlightRequest {
     pub origin: RequestOrigin,

@@ -10,7 +10,6 @@ const ADMIN: &[Grant] = &[Admin];
 const READER: &[Grant] = &[Admin, SystemReader];
 const DOMAINS_READER: &[Grant] = &[Admin, SystemReader, DomainReader];
 
-/// See the module's documentation.
 pub const RULES: &[Rule] = &[
     ("get_auth_catalog", &[Token]),
     ("get_auth_projects", &[Token]),

@@ -26,7 +26,6 @@ const TAGS_MAX: usize = 80;
 pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Project, Fault> {
     all.projects.get(id).ok_or_else(|| Fault::not_found(format!("Could not find project: {id}.")))
 }
-/// A domain.
 pub fn find_domain<'s>(all: &'s Tables, id: &str) -> Result<&'s Project, Fault> {
     let found = all.projects.get(id).filter(|p| p.is_domain());
     found.ok_or_else(|| Fault::not_found(format!("Could not find domain: {id}.")))

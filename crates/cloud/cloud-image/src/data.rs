@@ -20,13 +20,11 @@ use std::ops::Range;
 /// The header by which a flow travels with its answer. It never leaves the program.
 const HEADER: &str = "loligo-flow";
 
-/// See the module's documentation.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub enum Flow {
     /// Store the request's body as the file of this image. The answer is for the client when that is done,
     /// and [`Flow::ended`] was taken.
     Store {
-        /// The image.
         image: String,
         /// The format that the file must have.
         format: String,
@@ -39,7 +37,6 @@ pub enum Flow {
     },
     /// Send the file of this image behind the answer.
     Send {
-        /// The image.
         image: String,
         /// The bytes of the file that the client wants.
         range: Range<u64>,

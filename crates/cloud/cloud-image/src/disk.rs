@@ -71,7 +71,6 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<DiskSource, Fault>
 pub struct Copied {
     /// Its source.
     pub of: Writer,
-    /// Its name.
     pub name: String,
     /// Who may see it.
     pub visibility: Visibility,

@@ -4,7 +4,6 @@
 use cloud_state::rights::Grant::{Admin, Token};
 use cloud_state::rights::Rule;
 
-/// See the module's documentation.
 pub const RULES: &[Rule] = &[
     ("get_versions", &[Token]),
     ("get_schema", &[Token]),

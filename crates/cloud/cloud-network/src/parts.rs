@@ -52,7 +52,6 @@ impl<'a> PlanParts<'a> {
         Part::new(generation, has, || plan::peers(self.state, &self.outline))
     }
 
-    /// Its networks.
     pub fn networks(&self, has: Has<'_>) -> Vec<Part<Network>> {
         let bridges = self.state.network.hosts.get(self.host).map(|host| &host.bridges);
         let part = |(id, is_tunnelled): &(String, bool)| {

@@ -9,7 +9,6 @@ const READER: &[Grant] = &[Admin, SystemReader];
 const OWNER: &[Grant] = &[Admin, InProject];
 const ANYBODY: &[Grant] = &[Token];
 
-/// See the module's documentation.
 pub const RULES: &[Rule] = &[
     ("get_resources", ANYBODY),
     ("get_extension", ANYBODY),

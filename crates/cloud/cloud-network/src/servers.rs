@@ -29,9 +29,7 @@ pub enum NetworkRequest {
 /// One interface that a server has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface {
-    /// The port.
     pub port: String,
-    /// Its network.
     pub network: String,
     /// The network's name, by which a server shows its addresses.
     pub name: String,

@@ -13,7 +13,6 @@ use cloud_state::network::{
 use cloud_state::table::{Rows, Selection, Table};
 use http_core::Fault;
 
-/// See the module's documentation.
 #[derive(Clone, Debug)]
 pub struct Visibility {
     pub is_admin: bool,

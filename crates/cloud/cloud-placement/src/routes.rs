@@ -96,7 +96,6 @@ fn one_class(ctx: &Ctx<'_>, _: &State) -> Reply {
     }
 }
 
-/// See the module's documentation.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, versions),
     get("/resource_providers", providers::list),

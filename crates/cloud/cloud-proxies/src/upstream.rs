@@ -68,7 +68,6 @@ fn parse<T: DeserializeOwned>(json: &Value) -> Result<T, Fault> {
     T::deserialize(json).map_err(|e| Fault::new(500, format!("Another service's response is unknown: {e}")))
 }
 
-/// See the module's documentation.
 pub struct Call {
     service: &'static Service,
     request: Request,

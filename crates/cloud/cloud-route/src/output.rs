@@ -23,7 +23,6 @@ impl<const STATUS: u16, R: Render> Output for Response<STATUS, R> {
 }
 
 /// One of two responses, which differ in their status or their form.
-#[allow(missing_docs)]
 pub enum Either<A, B> {
     Left(A),
     Right(B),

@@ -1,7 +1,5 @@
 //! The records of the load-balancing service. The settings in them are those that hosts get.
 
-#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
-
 use crate::Timestamp;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};

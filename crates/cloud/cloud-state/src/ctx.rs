@@ -33,11 +33,9 @@ impl From<Fault> for Halt {
 /// The result of a handler.
 pub type Reply = Result<Answer, Halt>;
 
-/// See the module's documentation.
 pub struct Ctx<'a> {
     /// The time of this change, for all members.
     pub now: Utime,
-    /// The request.
     pub request: &'a Request,
     /// The request has just arrived: it is not run again after a wait.
     pub is_new: bool,

@@ -15,7 +15,6 @@ pub enum Key {
     Nothing,
     /// A number, or a time.
     Number(u64),
-    /// Text.
     Text(String),
 }
 impl From<u64> for Key {

@@ -85,10 +85,8 @@ pub struct Ceph {
     pub monitors: Vec<(String, u16)>,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct LocalState {
-    /// Options.
     pub options: Options,
     /// As its file had them, or as they are committed.
     pub secrets: Secrets,

@@ -20,7 +20,6 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// A member's name, and the identity of its store in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberId {
-    /// Its name.
     pub name: String,
     /// Drawn at random when the store is made.
     pub node: u64,
@@ -39,7 +38,6 @@ impl MemberId {
 /// A member, from its admission by the operator until it has left the log.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its name.
     pub name: String,
     /// The address at which clients and agents reach it.
     pub api: SocketAddr,
@@ -84,7 +82,6 @@ impl Row for Retired {
 /// The address at which the leader listens besides its own. There is one at most.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SharedAddress {
-    /// The address.
     pub address: SocketAddr,
 }
 
@@ -99,7 +96,6 @@ impl Row for SharedAddress {
 /// A RADOS client by which a leader has run jobs. The next leader blocklists it before its own first job.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct JobClient {
-    /// The member.
     pub member: String,
     /// Its cluster's FSID, unless that is the cloud's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -204,7 +200,6 @@ impl Tables {
 /// One member's view of the others. Nothing of it is replicated.
 #[derive(Debug)]
 pub struct View {
-    /// This member.
     pub own: MemberId,
     /// The names of the members that the log has, with a vote or not yet.
     pub in_log: Vec<String>,

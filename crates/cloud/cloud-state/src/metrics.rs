@@ -33,7 +33,6 @@ pub struct Gauge {
     pub samples: fn(&Snapshot) -> Samples<'_>,
 }
 
-/// A sample.
 pub fn sample(labels: &[&str], value: impl Into<f64>) -> Sample {
     (labels.iter().map(|label| (*label).to_owned()).collect(), value.into())
 }

@@ -9,7 +9,6 @@ use http_core::{Answer, Form, Method, Microversions, Route};
 use serde_json::Value;
 use types::Utime;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Service {
     /// Its type in the catalogue.

@@ -25,7 +25,6 @@ pub type ClusterId = Option<String>;
 /// A user of a cluster. A member has one RADOS client for each, and a host one libvirt secret.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Account {
-    /// The cluster.
     pub cluster: ClusterId,
     /// The user, without `client.`.
     pub user: String,
@@ -75,14 +74,12 @@ impl CephPool {
 /// An RBD image. It shows as `pool/image`.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Location {
-    /// Its pool.
     pub pool: CephPool,
     /// Its name there.
     pub image: String,
 }
 
 impl Location {
-    /// Its cluster.
     pub fn cluster(&self) -> &ClusterId {
         &self.pool.account.cluster
     }
@@ -261,7 +258,6 @@ pub struct DiskStore {
 pub struct Storage {
     /// By name.
     pub backends: BTreeMap<String, Backend>,
-    /// Images.
     pub images: ImageStore,
     /// The disks that go with servers.
     pub disks: DiskStore,

@@ -12,7 +12,6 @@ use sha2::Sha256;
 use std::fmt;
 use zeroize::Zeroizing;
 
-/// See the module's documentation.
 pub struct Vault {
     /// The first one seals.
     keys: Vec<LessSafeKey>,

@@ -20,7 +20,6 @@ impl Password {
     pub fn as_str(&self) -> &str {
         &self.0
     }
-    /// Its bytes.
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
@@ -31,12 +30,10 @@ impl fmt::Debug for Password {
     }
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Work {
     /// Make a password's hash (bcrypt).
     Hash {
-        /// The password.
         password: Password,
         /// Two to the power of so many rounds.
         rounds: u32,
@@ -47,9 +44,7 @@ pub enum Work {
     Check {
         /// Whose it is. One is compared at a time for each.
         who: String,
-        /// The password.
         password: Password,
-        /// The hash.
         hash: String,
     },
     /// Make or check keys and certificates.
@@ -58,7 +53,6 @@ pub enum Work {
     OpenId(Box<Provider>, Question),
     /// Read which images a pool has.
     Inventory {
-        /// The pool.
         pool: CephPool,
         /// The one name that matters.
         only: Option<String>,
@@ -70,7 +64,6 @@ pub enum Work {
 /// The result of some [`Work`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkResult {
-    /// The hash.
     Hash(String),
     /// The password is the right one, or not.
     Check(bool),

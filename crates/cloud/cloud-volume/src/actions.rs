@@ -24,7 +24,6 @@ const WHILE_MOVING: [&str; 6] = [
     "os-force_delete",
 ];
 
-/// See the module's documentation.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let v = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
     let all = whole(ctx)?;

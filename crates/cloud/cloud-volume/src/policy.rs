@@ -5,6 +5,5 @@
 use cloud_state::rights::Grant::{Admin, InProject, Token};
 use cloud_state::rights::Rule;
 
-/// See the module's documentation.
 pub const RULES: &[Rule] =
     &[("get_version", &[Token]), ("project", &[Admin, InProject]), ("admin", &[Admin])];

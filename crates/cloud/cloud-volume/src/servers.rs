@@ -21,7 +21,6 @@ use levels::CloudLevel;
 pub struct Disk {
     /// The attachment, by which the other functions name it.
     pub attachment: String,
-    /// The volume.
     pub volume: String,
     /// Its place in the server: `/dev/vdb`.
     pub device: Option<String>,

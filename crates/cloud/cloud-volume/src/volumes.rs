@@ -128,7 +128,6 @@ pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// All that is asked of a new volume.
 #[derive(Clone, Debug, Default)]
 pub struct VolumeSpec {
-    /// Its name.
     pub name: Option<String>,
     /// Words for people.
     pub description: Option<String>,

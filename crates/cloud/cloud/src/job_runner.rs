@@ -36,7 +36,6 @@ const QUEUE: usize = 2;
 /// Images that are made of one cluster's disks at a time. Each holds some MiB.
 const COPIES: usize = 4;
 
-/// See the module's documentation.
 pub struct JobRunner {
     fencing: Rc<Fencing>,
     requests: Rc<Requests>,

@@ -17,7 +17,6 @@ const FORMATS: [Format; 6] =
 pub struct Sparse {
     /// The format that somebody says it has.
     pub format: Format,
-    /// Its length.
     pub length: u64,
     sectors: BTreeMap<u64, [u8; SECTOR]>,
 }

@@ -20,7 +20,6 @@ pub struct Image {
     pub virtual_size: u64,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Inspector {
     declared: Option<Format>,

@@ -32,7 +32,6 @@ impl From<Refusal> for Stop {
     }
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct Pieces {
     /// The file's length, once it is known.

@@ -306,7 +306,6 @@ pub(crate) enum Change {
     AddLearner {
         /// The new member.
         id: NodeId,
-        /// Its name.
         name: String,
     },
     /// A learner that caught up votes from here on.

@@ -156,7 +156,6 @@ impl Default for Limits {
 #[cfg(any(test, feature = "planted"))]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Planted {
-    /// None.
     #[default]
     None,
     /// Messages leave before what they promise is durable.

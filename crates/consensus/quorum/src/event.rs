@@ -56,14 +56,10 @@ pub enum Event {
     Add {
         /// Its identity.
         id: NodeId,
-        /// Its name.
         name: String,
     },
     /// Remove a monitor by name; the leader only.
-    Remove {
-        /// Its name.
-        name: String,
-    },
+    Remove { name: String },
 }
 
 /// One transaction of the shell. Everything in it becomes durable together, and transactions become durable
@@ -172,13 +168,9 @@ pub enum Effect {
     /// What was fetched, or is being fetched, is of no use any more.
     DropFetched,
     /// This member leads and has applied all that was committed before: it may propose and tick.
-    BecameLeader {
-        /// Its term.
-        term: u64,
-    },
+    BecameLeader { term: u64 },
     /// This member does not lead (any more).
     BecameFollower {
-        /// The term.
         term: u64,
         /// The leader, when known.
         leader: Option<NodeId>,
@@ -187,7 +179,6 @@ pub enum Effect {
     Refused {
         /// From the proposal.
         tag: u64,
-        /// Why.
         why: Refusal,
         /// Where to go instead, when known.
         leader: Option<NodeId>,
@@ -201,7 +192,6 @@ pub enum Effect {
     MemberRefused {
         /// The monitor's name.
         name: String,
-        /// Why.
         why: Refusal,
     },
     /// Something that needs a line in the log.

@@ -47,7 +47,6 @@ pub enum Fault {
         from: NodeId,
         /// Its lease.
         theirs_us: u64,
-        /// Ours.
         ours_us: u64,
     },
     /// A message that no correct member sends.

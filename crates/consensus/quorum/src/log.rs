@@ -19,7 +19,6 @@ pub(crate) struct Point {
     pub term: u64,
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub(crate) struct MemLog {
     pub hard_state: HardState,

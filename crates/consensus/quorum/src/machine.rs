@@ -61,7 +61,6 @@ enum Announced {
     Follower(u64, Option<NodeId>),
 }
 
-/// See the module's documentation.
 pub struct Quorum {
     pub(crate) cfg: Config,
     pub(crate) id: u64,

@@ -11,7 +11,6 @@ pub struct QuorumView {
     pub state: MonState,
     /// Even while a leader is known, odd while one is sought; grows with every election, as stock's does.
     pub election_epoch: u64,
-    /// The leader.
     pub leader: Option<Member>,
     /// Voters that the leader heard lately, itself among them; empty without a leader.
     pub quorum: Vec<Member>,

@@ -68,7 +68,6 @@ pub fn quorum_config(nonce: u64) -> quorum::Config {
     c
 }
 
-/// See the module's documentation.
 pub struct RaftGroup<M: Machine> {
     member: RefCell<Member<M>>,
     links: Links,

@@ -54,7 +54,6 @@ pub(crate) enum Ended {
     Other,
 }
 
-/// See the module's documentation.
 pub(crate) struct Links {
     messenger: OnceCell<Messenger>,
     hello: RefCell<Hello>,

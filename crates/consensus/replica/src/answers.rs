@@ -109,7 +109,6 @@ impl Decode for Record {
     }
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Answers {
     answers: BTreeMap<RequestId, (u64, Answer)>,

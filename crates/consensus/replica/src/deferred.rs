@@ -15,7 +15,6 @@ pub trait Waits {
     fn request_bytes(&self) -> Option<usize>;
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Deferred<E> {
     events: VecDeque<E>,

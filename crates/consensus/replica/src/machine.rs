@@ -143,12 +143,7 @@ pub enum Event<C, E> {
     /// A proposal is in the one history (own or another leader's): it is applied.
     Committed(Proposal),
     /// A proposal is not and never will be in the history.
-    Refused {
-        /// Its version.
-        version: u64,
-        /// Why.
-        why: Unproposed,
-    },
+    Refused { version: u64, why: Unproposed },
     /// The quorum's state replaces the machine's: these are all keys, derived ones included.
     Installed(BTreeMap<String, Bytes>),
     /// The quorum changed, or this member's part in it. A machine that leads no more forgets its staged
@@ -161,7 +156,6 @@ pub enum Event<C, E> {
     /// Somebody outside of the quorum asks to be let in, and proved the members' key; [`Effect::Admit`] does
     /// it.
     JoinRequested {
-        /// Its name.
         name: String,
         /// Its identity in the log.
         node: u64,
@@ -170,7 +164,6 @@ pub enum Event<C, E> {
     },
     /// Another member has connected, and announced the newest format level that it reads.
     Announced {
-        /// Its name.
         name: String,
         /// The level.
         reads: u16,
@@ -183,7 +176,6 @@ pub enum Event<C, E> {
     MemberRefused {
         /// The member.
         name: String,
-        /// Why.
         why: String,
     },
     /// An event of this machine alone.
@@ -217,7 +209,6 @@ pub enum Effect<C, E> {
     Tell(String, Message),
     /// Let somebody into the quorum.
     Admit {
-        /// Its name.
         name: String,
         /// Its identity in the log.
         node: u64,

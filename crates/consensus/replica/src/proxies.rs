@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 /// Session numbers from here on are those of sessions of other members' clients.
 const FIRST: SessionId = 1 << 62;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct Proxies<C> {
     by_key: BTreeMap<(NodeId, u64), SessionId>,
@@ -22,7 +21,6 @@ pub(crate) struct Proxies<C> {
 /// Which session a forwarded message belongs to.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// The session.
     pub id: SessionId,
     /// It is a new one.
     pub opened: bool,

@@ -24,7 +24,6 @@ const UNWRITTEN_MAX: usize = 2;
 /// A whole state in numbers: two that differ have different ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sum {
-    /// Its keys.
     pub keys: u64,
     /// Bytes of their values.
     pub bytes: u64,
@@ -56,7 +55,6 @@ pub struct Offer {
 /// A place in a state: this byte of this key's value. If there is no such key, the beginning of the next one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StateCursor {
-    /// The key.
     pub key: String,
     /// The byte.
     pub at: u64,

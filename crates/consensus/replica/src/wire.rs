@@ -24,7 +24,6 @@ const TEXT_MAX: usize = 64 << 10;
 /// The first message on a session: who dials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Its name.
     pub name: String,
     /// Identity in the log.
     pub node: u64,
@@ -56,7 +55,6 @@ pub struct Forward<C> {
     pub token: u64,
     /// The client at its other end, as that member saw it proven.
     pub client: C,
-    /// The message.
     pub msg: Message,
 }
 
@@ -110,7 +108,6 @@ pub struct Piece {
 /// A member outside of the quorum asks the leader to let it in; asked again until it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Join {
-    /// Its name.
     pub name: String,
     /// Its identity in the log.
     pub node: u64,

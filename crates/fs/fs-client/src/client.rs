@@ -263,7 +263,6 @@ impl<M: Mount> Client<M> {
         self.send(request(Op::Mksnap, dir.snapshot(name)?)).await.map(drop)
     }
 
-    /// Removes a snapshot.
     pub async fn remove_snapshot(&self, dir: &Node, name: &[u8]) -> Result<(), Errno> {
         self.send(request(Op::Rmsnap, dir.snapshot(name)?)).await.map(drop)
     }

@@ -71,7 +71,6 @@ struct Pending {
     early: Option<Reply>,
 }
 
-/// See the module's documentation.
 pub struct Session {
     metadata: ClientMetadata,
     /// How long a call waits for an active MDS.

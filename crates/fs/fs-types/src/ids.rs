@@ -21,13 +21,11 @@ impl Ino {
     pub const LOST_AND_FOUND: Ino = Ino(4);
     /// The rank's own directory, `~mds0`, which holds the stray directories.
     pub const MDS_DIR: Ino = Ino(0x100);
-    /// The journal.
     pub const JOURNAL: Ino = Ino(0x200);
     /// The journal's other place, used while it is rewritten.
     pub const JOURNAL_BACKUP: Ino = Ino(0x300);
     /// The object that says which of the two is the journal.
     pub const JOURNAL_POINTER: Ino = Ino(0x400);
-    /// The purge queue.
     pub const PURGE_QUEUE: Ino = Ino(0x500);
     /// The first number that the rank hands out. It owns as many as this one.
     pub const FIRST_ALLOCATED: Ino = Ino(1 << 40);

@@ -115,7 +115,6 @@ pub struct Inode {
     pub time_warp_seq: u32,
     /// Rises with each change; NFS's change attribute.
     pub change_attr: u64,
-    /// Its size.
     pub size: u64,
     /// Its largest size before a truncation: a purge removes objects up to there.
     pub max_size_ever: u64,
@@ -354,7 +353,6 @@ impl Decode for Inode {
 pub struct InodeRecord {
     /// Its attributes.
     pub inode: Inode,
-    /// Its xattrs.
     pub xattrs: Xattrs,
     /// All else.
     pub rare: Sparse<RecordRare>,

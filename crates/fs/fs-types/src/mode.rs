@@ -40,7 +40,6 @@ impl Mode {
     pub const fn new(file_type: FileType, permissions: u32) -> Mode {
         Mode((file_type.code() as u32 & 0xf) << 12 | permissions & 0o7777)
     }
-    /// Its type.
     pub const fn file_type(self) -> FileType {
         FileType::from_code((self.0 >> 12 & 0xf) as u8)
     }

@@ -77,7 +77,6 @@ impl<T: fmt::Debug> fmt::Debug for Sparse<T> {
 pub struct NewerFields(Option<Box<(u8, Bytes)>>);
 
 impl NewerFields {
-    /// None.
     pub const NONE: NewerFields = NewerFields(None);
 
     /// The struct's version and the bytes after the known fields.

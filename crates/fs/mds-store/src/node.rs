@@ -43,7 +43,6 @@ pub struct Node {
 pub struct Version<'a> {
     /// Its attributes.
     pub inode: &'a Inode,
-    /// Its xattrs.
     pub xattrs: &'a Xattrs,
     /// A symbolic link's target.
     pub symlink: &'a [u8],
@@ -88,7 +87,6 @@ impl Node {
         &self.record.inode
     }
 
-    /// Its xattrs.
     pub fn xattrs(&self) -> &Xattrs {
         &self.record.xattrs
     }

@@ -21,11 +21,9 @@ use types::{Errno, PoolId, Utime};
 pub struct StoredObject {
     /// Its bytes.
     pub data: Vec<u8>,
-    /// Its xattrs.
     pub xattrs: Pairs,
     /// Its omap's header.
     pub header: Bytes,
-    /// Its omap.
     pub omap: Pairs,
     /// Its last write.
     pub mtime: Utime,

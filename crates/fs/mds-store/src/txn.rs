@@ -64,7 +64,6 @@ pub struct Allocation {
 pub struct NewInode {
     /// Its attributes, with the number that [`Txn::allocate`] gave.
     pub inode: Inode,
-    /// Its xattrs.
     pub xattrs: Xattrs,
     /// A symbolic link's target.
     pub symlink: Bytes,

@@ -27,7 +27,6 @@ pub enum Invalid {
     /// A CHAP user's or an initiator's name.
     #[error("{0:?} is no name: it must have 1 to {MAX_NAME} printable ASCII characters, and no space")]
     Name(String),
-    /// A secret.
     #[error("a CHAP secret must have 12 to 255 bytes, and no control character")]
     Secret,
     /// Both directions have one secret, which would let an initiator reflect a challenge.
@@ -99,7 +98,6 @@ impl Credentials {
     pub fn user(&self) -> &str {
         &self.user
     }
-    /// The secret.
     pub fn secret(&self) -> &str {
         &self.secret
     }
@@ -141,11 +139,9 @@ impl Login {
 /// The image of an export. It is held by its id: a later image of the same name is not exported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImageRef {
-    /// Its pool.
     pub pool: PoolId,
     /// Its namespace; empty for the default one.
     pub namespace: String,
-    /// Its id.
     pub id: String,
     /// Its name when it was exported, for people.
     pub name: String,

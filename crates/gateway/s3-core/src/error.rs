@@ -13,7 +13,6 @@ macro_rules! codes {
     ($($(#[$doc:meta])* $variant:ident $(as $name:literal)? => $status:literal,)*) => {
         /// Why a request was refused. Each variant has exactly one HTTP status.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[allow(missing_docs)]
         pub enum Code {
             $($(#[$doc])* $variant,)*
         }

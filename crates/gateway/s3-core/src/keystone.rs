@@ -24,7 +24,6 @@ pub struct CloudLink {
     pub ca: Option<String>,
     /// The id of a user with the role `service`.
     pub user: String,
-    /// Its password.
     pub password: String,
     /// The id of the project in which it has that role.
     pub project: String,

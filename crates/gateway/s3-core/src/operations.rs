@@ -17,9 +17,7 @@ use s3_store::LocalFuture;
 pub enum Level {
     /// Neither a bucket nor an object.
     Service,
-    /// A bucket.
     Bucket,
-    /// An object.
     Object,
 }
 
@@ -38,7 +36,6 @@ pub(crate) enum Needs {
     Handler,
 }
 
-/// An operation.
 pub struct Operation {
     /// As S3's documents have it; those of Swift begin with `Swift`.
     pub name: &'static str,
@@ -153,7 +150,6 @@ operations! {
 }
 
 impl Operation {
-    /// It is one of Swift.
     pub fn is_swift(&self) -> bool {
         self.name.starts_with("Swift")
     }

@@ -25,7 +25,6 @@ const AT_ONCE: usize = 32;
 /// What the check has seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Report {
-    /// Buckets.
     pub buckets: u64,
     /// Versions and delete markers.
     pub objects: u64,

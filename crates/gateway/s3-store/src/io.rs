@@ -19,7 +19,6 @@ pub trait Io {
     fn send(&self, request: Ask, then: Box<dyn FnOnce(Answer)>);
     /// Whether a pool takes no more data.
     fn is_full(&self, pool: PoolId) -> bool;
-    /// The time.
     fn time(&self) -> Utime;
     /// A number that nobody can guess.
     fn draw(&self) -> u64;

@@ -17,11 +17,9 @@ pub struct Condition {
     pub matches: Option<Vec<String>>,
     /// It is absent, or has none of these.
     pub differs: Option<Vec<String>>,
-    /// Its size.
     pub size: Option<u64>,
     /// The second in which it was written.
     pub modified: Option<u64>,
-    /// Its tags.
     pub tags: Option<Vec<(String, String)>>,
     /// It is exactly so.
     pub equals: Option<Box<Version>>,

@@ -248,7 +248,6 @@ pub enum Content {
 /// A version with its content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
-    /// The version.
     pub version: Version,
     /// Its bytes, or their places.
     pub content: Content,

@@ -54,7 +54,6 @@ pub(crate) async fn open_store(rados: &Local, pool: &str) -> anyhow::Result<Stor
 
 /// A cluster's store with its master key.
 pub struct Session {
-    /// The store.
     pub store: Store,
     /// The master key.
     pub master: Rc<Vault>,

@@ -95,7 +95,6 @@ pub enum Status {
 /// The end of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The command.
     pub task: Task,
     /// How it ended.
     pub status: Status,
@@ -137,7 +136,6 @@ pub enum Io {
         /// How much.
         length: u32,
     },
-    /// Writes.
     Write {
         /// Where.
         offset: u64,
@@ -194,7 +192,6 @@ pub enum Output {
     /// Collect the first `length` bytes of the command's data, and call
     /// [`Disk::received`](crate::Disk::received). It is never 0, nor more than the initiator offers.
     Receive {
-        /// The command.
         task: Task,
         /// How many bytes.
         length: u32,

@@ -39,7 +39,6 @@ struct Backoff {
     again: Duration,
 }
 
-/// One server.
 #[derive(Debug)]
 struct ServerState {
     desired: Server,
@@ -86,7 +85,6 @@ enum PowerAction {
     Resume,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Agent {
     storage: Storage,

@@ -99,7 +99,6 @@ pub fn source(storage: &Storage, image: &str, source: Option<&DiskSource>) -> So
     Source::Rbd(Rbd { image: image.to_owned(), user: user.clone(), secret, monitors: monitors.clone() })
 }
 
-/// A disk.
 pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {
     xml::Disk {
         target: d.target.clone(),

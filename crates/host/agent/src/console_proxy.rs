@@ -50,7 +50,6 @@ const MESSAGE_MAX: usize = 1 << 20;
 pub type Located = oneshot::Sender<Console>;
 type Answer = Result<Response<Full<Bytes>>, StatusCode>;
 
-/// See the module's documentation.
 pub struct ConsoleProxy {
     /// The folder with noVNC's files.
     pub pages: PathBuf,

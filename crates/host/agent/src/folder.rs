@@ -9,7 +9,6 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use uuid::Uuid;
 
-/// See the module's documentation.
 #[derive(Clone, Debug)]
 pub struct Folder(pub PathBuf);
 

@@ -34,7 +34,6 @@ pub fn sync_saved_memory(folder: &Path) -> std::io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// See the module's documentation.
 pub enum HypervisorDriver {
     Libvirt(Libvirt),
     /// With the moment from which it counts its time.

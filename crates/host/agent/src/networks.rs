@@ -23,7 +23,6 @@ pub struct Wiring {
     pub is_whole: bool,
 }
 
-/// See the module's documentation.
 pub struct HostNetworks {
     tag: String,
     watch: Watch,

@@ -32,7 +32,6 @@ struct Tpm {
     due: Duration,
 }
 
-/// See the module's documentation.
 pub struct Tpms {
     folder: Folder,
     /// libvirt's folder of them all. Without a libvirt there is none.

@@ -56,7 +56,6 @@ pub struct Hardware {
     pub hides_hypervisor: bool,
     /// QEMU's machine type: `pc`, `q35`, or a version of one.
     pub machine: String,
-    /// The firmware.
     pub firmware: Firmware,
     /// The firmware offers a menu of boot devices.
     pub boot_menu: bool,
@@ -147,7 +146,6 @@ pub enum CpuModel {
 /// How a guest's processors are grouped.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Topology {
-    /// Sockets.
     pub sockets: u32,
     /// Cores of each socket.
     pub cores: u32,
@@ -172,7 +170,6 @@ pub enum Firmware {
 pub struct RngRate {
     /// Bytes in each period.
     pub bytes: u64,
-    /// The period.
     pub period_ms: u64,
 }
 

@@ -189,7 +189,6 @@ pub struct Port {
     pub tap: String,
     /// Largest packet.
     pub mtu: u16,
-    /// Its addresses.
     pub addresses: Vec<Address>,
     /// Its network's id.
     pub network: String,
@@ -251,7 +250,6 @@ pub struct Guest {
     pub image: Option<String>,
     /// When it was made: `2026-01-02 00:00:00`.
     pub created: String,
-    /// Its zone.
     pub zone: String,
     /// Its number among those that were made together.
     pub launch_index: u32,
@@ -261,7 +259,6 @@ pub struct Guest {
     /// User data, in base64, as its user sent it.
     #[serde(default)]
     pub user_data: Option<String>,
-    /// Metadata.
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
     /// Its `instance-id` in EC2's form: `i-0000000f`. Without one, that is the server's id.
@@ -293,7 +290,6 @@ pub struct PostedPassword {
 /// A public key.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Key {
-    /// Its name.
     pub name: String,
     /// `ssh` or `x509`.
     pub kind: String,
@@ -304,7 +300,6 @@ pub struct Key {
 /// A screen that somebody may look at.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct ConsoleAccess {
-    /// The server.
     pub server: String,
     /// The word that lets somebody look.
     pub token: String,
@@ -383,7 +378,6 @@ pub struct Facts {
 /// A server as it is on its host.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct ObservedServer {
-    /// Its id.
     pub id: String,
     /// The last [`Server::revision`] that the host knew when it looked.
     #[serde(rename = "wish")]
@@ -441,7 +435,6 @@ impl ObservedServer {
 pub struct Question {
     /// Its number.
     pub id: u64,
-    /// The server.
     pub server: String,
     /// Its subject.
     pub about: QuestionKind,

@@ -34,7 +34,6 @@ pub struct IscsiSource {
     pub target: String,
     /// The CHAP user.
     pub user: String,
-    /// Its secret.
     pub secret: Credential,
     /// The login works, and the sessions of the server's former hosts have ended. Until then the host neither
     /// starts the guest nor gives it the disk.
@@ -57,7 +56,6 @@ pub struct RbdSource {
 /// Another cluster than the cloud's own.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct RbdCluster {
-    /// Its FSID.
     pub fsid: String,
     /// Host and port of each monitor, as QEMU wants them.
     pub monitors: Vec<(String, u16)>,

@@ -25,16 +25,13 @@ pub const VXLAN_PORT: u16 = 4789;
 pub enum KernelObject {
     /// A network namespace.
     Namespace(String),
-    /// A bridge.
     Bridge {
-        /// Its name.
         name: String,
         /// The longest packet.
         mtu: u32,
     },
     /// A VXLAN device.
     Tunnel {
-        /// Its name.
         name: String,
         /// The bridge that it is in.
         bridge: String,
@@ -49,7 +46,6 @@ pub enum KernelObject {
     },
     /// A device for a server's interface.
     Tap {
-        /// Its name.
         name: String,
         /// The bridge that it is in.
         bridge: String,
@@ -60,7 +56,6 @@ pub enum KernelObject {
     },
     /// A VLAN device: on the way to a physical network, or on a tap for a subport.
     Vlan {
-        /// Its name.
         name: String,
         /// The bridge that it is in.
         bridge: String,
@@ -90,20 +85,16 @@ pub enum KernelObject {
     Address {
         /// Where.
         netns: String,
-        /// The device.
         device: String,
         /// Its MAC address.
         mac: String,
-        /// The address.
         address: IpNet,
     },
     /// A neighbour that nobody has to ask for.
     Neighbour {
         /// Where.
         netns: String,
-        /// The device.
         device: String,
-        /// The address.
         address: IpAddr,
         /// Its owner's MAC address.
         mac: String,
@@ -121,7 +112,6 @@ pub enum KernelObject {
     FloodTarget {
         /// The tunnel.
         device: String,
-        /// The host.
         host: IpAddr,
     },
     /// A bridge's entry for [`SERVICES_MAC`], which neither ages nor moves to another port.
@@ -129,7 +119,6 @@ pub enum KernelObject {
         /// The port that leads to the services.
         device: String,
     },
-    /// A route.
     Route {
         /// Where.
         netns: String,
@@ -137,7 +126,6 @@ pub enum KernelObject {
         to: IpNet,
         /// By whom; without it the destination is a neighbour.
         via: Option<IpAddr>,
-        /// The device.
         device: String,
     },
 }
@@ -320,7 +308,6 @@ impl KernelObject {
         }
     }
 
-    /// Removes it.
     pub fn remove(&self) -> Vec<Line> {
         match self {
             KernelObject::Namespace(name) => vec![ip("", format!("netns delete {name}"))],

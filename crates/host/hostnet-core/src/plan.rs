@@ -33,16 +33,13 @@ pub struct Plan {
     pub balancers: Vec<crate::balancer::Balancer>,
 }
 
-/// A network.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// Its id.
     pub id: String,
     /// The longest packet.
     pub mtu: u32,
     /// How its frames leave the host.
     pub wire: Wire,
-    /// Its subnets.
     pub subnets: Vec<Subnet>,
     /// Its ports on other hosts.
     pub remote: Vec<Remote>,
@@ -128,9 +125,7 @@ pub struct Remote {
 /// An interface of a server.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Port {
-    /// Its id.
     pub id: String,
-    /// Its network.
     pub network: String,
     /// Its MAC address.
     pub mac: String,
@@ -178,7 +173,6 @@ pub struct Subport {
 pub struct ExtraOption {
     /// Of DHCPv6, or of DHCPv4.
     pub is_v6: bool,
-    /// Its code.
     pub code: u16,
     /// Its bytes in a packet. Without any it is not sent at all.
     pub data: Vec<u8>,
@@ -196,15 +190,12 @@ pub struct Limit {
 /// A security group.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// Its id.
     pub id: String,
-    /// Its rules.
     pub rules: Vec<Rule>,
     /// The addresses of all that is in it, if a rule names it.
     pub members: Vec<IpAddr>,
 }
 
-/// One rule.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// To the guest, or from it.
@@ -223,10 +214,8 @@ pub struct Rule {
     pub remote: Option<String>,
 }
 
-/// A router.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Router {
-    /// Its id.
     pub id: String,
     /// In subnets of its project.
     #[serde(rename = "legs")]
@@ -255,10 +244,8 @@ pub struct Forwarding {
     pub internal: SocketAddrV4,
 }
 
-/// A router's interface.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct RouterInterface {
-    /// Its port.
     pub port: String,
     /// The network that it is in.
     pub network: String,
@@ -271,7 +258,6 @@ pub struct RouterInterface {
 /// The interface in an external network.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Gateway {
-    /// The interface.
     #[serde(rename = "leg")]
     pub interface: RouterInterface,
     /// Where everything else goes.

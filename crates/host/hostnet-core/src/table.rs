@@ -50,7 +50,6 @@ pub fn is_hooked(lines: &[String]) -> bool {
 /// It prints as the block that adds all of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Table {
-    /// Its name.
     pub name: String,
     /// Its sets and maps, by their names.
     pub sets: BTreeMap<String, Set>,

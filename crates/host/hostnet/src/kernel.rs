@@ -18,7 +18,6 @@ use std::{fs, io};
 /// has lost its devices.
 const ROUNDS: usize = 4;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Kernel {
     tag: String,
@@ -132,7 +131,6 @@ impl Kernel {
         self.firewall.watch(watch)?;
         Ok(self)
     }
-    /// Its tag.
     pub fn tag(&self) -> &str {
         &self.tag
     }

@@ -38,11 +38,8 @@ const BYTES_MAX: usize = 1500;
 /// The guest that asks for its metadata. The filters see to it that nobody else has its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataClient {
-    /// The network.
     pub network: String,
-    /// The port.
     pub port: String,
-    /// Its address.
     pub address: IpAddr,
 }
 

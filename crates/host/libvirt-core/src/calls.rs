@@ -13,7 +13,6 @@ pub trait Procedure: Xdr {
     const PROGRAM: u32;
     /// Its number there.
     const NUMBER: u32;
-    /// Its answer.
     type Answer: Xdr;
 }
 

@@ -190,11 +190,8 @@ pub struct Console {
 /// A domain as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observed {
-    /// Its UUID.
     pub uuid: Uuid,
-    /// Its name.
     pub name: String,
-    /// Its state.
     pub state: State,
     /// Why, by libvirt's numbers: they mean something else in each state.
     pub reason: i32,

@@ -8,7 +8,6 @@ use uuid::Uuid;
 /// a migration, job done, removal failed.
 pub(crate) const SUBSCRIBED: [i32; 6] = [0, 15, 16, 20, 21, 22];
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// A domain began, ended, or something between.
@@ -28,7 +27,6 @@ pub enum Event {
 
 /// A step in a domain's life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // libvirt's words.
 pub enum Lifecycle {
     Defined,
     Undefined,

@@ -12,7 +12,6 @@ pub const QEMU: u32 = 0x2000_8087;
 /// The program that asks whether the other side lives.
 pub const KEEPALIVE: u32 = 0x6b65_6570;
 
-/// A call.
 pub const CALL: u32 = 0;
 /// Its answer.
 pub const REPLY: u32 = 1;
@@ -76,7 +75,6 @@ impl Request {
             |at: usize| u32::from_be_bytes([self.0[at], self.0[at + 1], self.0[at + 2], self.0[at + 3]]);
         (number(4), number(12))
     }
-    /// The arguments.
     pub fn arguments(&self) -> &[u8] {
         &self.0[HEAD_BYTES..]
     }

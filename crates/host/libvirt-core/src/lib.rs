@@ -15,7 +15,6 @@
 #![forbid(unsafe_code)]
 
 mod block_copy;
-#[allow(missing_docs)] // Fields are named as in libvirt's protocol.
 pub mod calls;
 mod command;
 pub mod contract;

@@ -66,7 +66,6 @@ struct PendingCall {
     until: Duration,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Link {
     frames: Frames,

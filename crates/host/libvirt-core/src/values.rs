@@ -74,7 +74,6 @@ impl Record {
 
 /// A parameter's value.
 #[derive(Clone, Debug, PartialEq)]
-#[allow(missing_docs)] // The names say it all.
 pub enum Value {
     Int(i32),
     Uint(u32),

@@ -6,10 +6,8 @@ use std::str::FromStr;
 /// Where libvirt is split into several daemons, `virtproxyd` listens here and hands calls on.
 const SYSTEM_SOCKET: &str = "/var/run/libvirt/libvirt-sock";
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// The socket's path.
     pub socket: PathBuf,
     /// The driver behind it.
     pub driver: String,

@@ -24,7 +24,6 @@ const MESSAGES_MAX: usize = 1024;
 /// Reports that nobody has read.
 const REPORTS_MAX: usize = 1024;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Libvirt {
     messages: mpsc::Sender<ShellMessage>,

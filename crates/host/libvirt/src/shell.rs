@@ -48,7 +48,6 @@ struct Connection {
     sending: Option<(Zeroizing<Vec<u8>>, usize)>,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct Shell {
     address: Address,

@@ -82,7 +82,6 @@ impl<'a> Cluster<'a> {
 /// A peer on the manager's listener. All of it is proven.
 #[derive(Clone, Copy, Debug)]
 pub struct Sender<'a> {
-    /// Its session.
     pub session: u64,
     /// `osd.3`, `client.admin`.
     pub entity: &'a str,

@@ -8,7 +8,6 @@ pub type MayUse = Rc<dyn Fn(&str, &str) -> bool>;
 
 /// A command whose answer may come later, in [`crate::ManagerEffects::answers`].
 pub struct DeferredCommand {
-    /// The command.
     pub request: CommandRequest,
     /// The answer's address.
     pub token: u64,

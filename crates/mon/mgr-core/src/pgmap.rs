@@ -189,7 +189,6 @@ impl PgMap {
         self.sums.get(&pool).cloned().unwrap_or_default()
     }
 
-    /// PGs of a pool.
     pub fn pool_pgs(&self, pool: PoolId) -> impl Iterator<Item = (&PgId, &PgStat)> {
         self.pgs.range(PgId { pool, seed: 0 }..=PgId { pool, seed: u32::MAX }).map(|(pg, s)| (pg, &**s))
     }
@@ -405,7 +404,6 @@ impl PgMap {
         self.rate(|s| Some(&s.total))
     }
 
-    /// Rates of a pool.
     pub fn pool_rates(&self, pool: PoolId) -> Rates {
         if let Some(d) = &self.digest {
             let delta = d.per_pool_sum_delta.get(&pool);

@@ -46,7 +46,6 @@ struct Event {
     kind: Kind,
 }
 
-/// A completed one.
 #[derive(Clone, Debug, PartialEq)]
 struct Completed {
     id: String,

@@ -47,7 +47,6 @@ struct Verdict {
     peers: Duration,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub(crate) struct SlowDisks {
     reports: BTreeMap<OsdId, VecDeque<Report>>,

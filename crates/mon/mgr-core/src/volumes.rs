@@ -70,9 +70,7 @@ impl Settings {
 pub struct Command {
     /// For [`Report::Answered`].
     pub token: u64,
-    /// Its prefix.
     pub prefix: String,
-    /// Its arguments.
     pub arguments: Map<String, Value>,
     /// The monitors' addresses, as `info` shows them.
     pub mon_addrs: Vec<String>,
@@ -109,7 +107,6 @@ pub enum Report {
     Answered(u64, Answer),
     /// A clone is being copied.
     Clone {
-        /// Its id.
         id: String,
         /// What is cloned.
         message: String,

@@ -27,7 +27,6 @@ pub enum Report {
     Volumes(mgr_core::volumes::Report),
 }
 
-/// See the module's documentation.
 pub struct Worker {
     requests: mpsc::UnboundedSender<WorkerRequest>,
     /// The thread ends when this is gone.

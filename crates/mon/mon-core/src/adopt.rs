@@ -39,7 +39,6 @@ pub enum AdoptError {
     /// Maps of different clusters.
     #[error("the OSDMap is of cluster {osdmap}, the monitor map of cluster {monmap}")]
     OtherCluster {
-        /// Of the OSDMap.
         osdmap: Fsid,
         /// Of the monitor map.
         monmap: Fsid,

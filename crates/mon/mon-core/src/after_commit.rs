@@ -6,7 +6,6 @@ use messages::Message;
 use mgr_core::rbd::WorkerRequest;
 use replica::RequestId;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub(crate) enum AfterCommit {
     Send(SessionId, Message),

@@ -16,7 +16,6 @@ pub(crate) enum ReplyTo {
     Local(u64),
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub(crate) struct DeferredReplies {
     next: u64,

@@ -29,7 +29,6 @@ pub struct Peer {
     pub role: Role,
     /// `client.admin`; empty on a v1 session before its login.
     pub entity: String,
-    /// Global id.
     pub global_id: u64,
     /// Session name (`client.4123`, `osd.3`).
     pub name: EntityName,
@@ -48,7 +47,6 @@ pub struct Peer {
 /// What a monitor tells the leader about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberReport {
-    /// Its name.
     pub name: String,
     /// What it knows of its host (`mon metadata`); empty when nothing changed.
     pub metadata: BTreeMap<String, String>,
@@ -83,7 +81,6 @@ pub enum MonEvent {
     Refused {
         /// Version of the proposal.
         version: u64,
-        /// Why.
         why: Unproposed,
     },
     /// The quorum changed, or our part in it.
@@ -106,7 +103,6 @@ pub enum MonEvent {
     Routed(SessionId, Message),
     /// A monitor outside of the quorum asks to be let in, and proved the key of `mon.`.
     JoinRequested {
-        /// Its name.
         name: String,
         /// Its identity in the log.
         node: u64,
@@ -117,7 +113,6 @@ pub enum MonEvent {
     Members(Vec<String>),
     /// Another monitor has connected, and announced the newest format level that it reads.
     Announced {
-        /// Its name.
         name: String,
         /// The level.
         reads: u16,
@@ -128,7 +123,6 @@ pub enum MonEvent {
     MemberRefused {
         /// The monitor.
         name: String,
-        /// Why.
         why: String,
     },
     /// Some time passed; wanted every second or so.
@@ -158,7 +152,6 @@ pub enum MonEvent {
     Volumes(mgr_core::volumes::Report),
     /// An option of this process has another value now.
     OptionChanged {
-        /// Its name.
         name: String,
         /// The value, but for what the central configuration says.
         value: String,
@@ -191,7 +184,6 @@ pub enum MonEffect {
     Close(SessionId),
     /// Hand a session's message to the leader, which answers by [`MonEvent::Routed`].
     Forward(SessionId, Peer, Message),
-    /// Tell the leader.
     TellLeader(MemberReport),
     /// Look at this member.
     Probe(String, Probe),
@@ -199,7 +191,6 @@ pub enum MonEffect {
     ProbeReply(String, ProbeReply),
     /// Let this monitor into the quorum.
     Admit {
-        /// Its name.
         name: String,
         /// Its identity in the log.
         node: u64,
@@ -227,7 +218,6 @@ pub enum MonEffect {
     AuthChanged,
     /// A `tell` that the process itself answers, on this session (its asker has been found to be allowed to).
     Tell {
-        /// The session.
         session: SessionId,
         /// The request's transaction.
         tid: u64,

@@ -42,7 +42,6 @@ const IDS_PER_SECOND: u64 = 1 << 16;
 /// OSDMaps that follow each other.
 #[derive(Clone, Debug)]
 pub struct MapSegment {
-    /// The first.
     pub first: OsdMap,
     /// Incrementals to the ones behind it.
     pub incs: Vec<(Epoch, Bytes)>,
@@ -71,7 +70,6 @@ pub struct RebuildConfig {
 /// A store, and what it says.
 #[derive(Clone, Debug)]
 pub struct Rebuilt {
-    /// Its keys.
     pub keys: BTreeMap<String, Bytes>,
     /// The epoch at which all maps begin.
     pub epoch: Epoch,
@@ -84,7 +82,6 @@ pub struct Rebuilt {
 /// Why no store can be made.
 #[derive(Debug, Error)]
 pub enum RebuildError {
-    /// No maps.
     #[error("there is no OSDMap to begin with")]
     NoMaps,
     /// The maps do not follow each other.

@@ -23,7 +23,6 @@ pub(crate) enum Run {
     Log(fn(&View, &mut log::Pending<'_>, &CommandRequest) -> Answer),
     /// Changes several services together.
     Across(fn(&View, &VolatileState, &mut PendingState<'_>, &CommandRequest) -> Answer),
-    /// The manager's.
     Manager(mgr_core::Run),
     /// Made of the answers of other commands: `report`.
     Whole,

@@ -9,7 +9,6 @@ use types::{EntityType, Epoch, PgId, Utime};
 /// Subscriptions that one session may hold.
 pub const SUBS_MAX: usize = 32;
 
-/// One session.
 #[derive(Clone, Debug)]
 pub struct Session {
     /// Its number.

@@ -36,7 +36,6 @@ pub type Disk = BTreeMap<String, Bytes>;
 /// Does a job of the manager's worker.
 pub type Work = fn(&Job) -> Result<Done, Errno>;
 
-/// See the module's documentation.
 pub struct World {
     /// The machine.
     pub core: MonCore,
@@ -238,7 +237,6 @@ impl World {
         Vec::into_iter(mine).map(decode).collect()
     }
 
-    /// Subscribes.
     pub fn subscribe(&mut self, id: SessionId, what: &str, start: u64) {
         let what = BTreeMap::from([(what.to_owned(), SubItem { start, flags: 0 })]);
         self.send(id, &MMonSubscribe { what, ..MMonSubscribe::default() });

@@ -26,11 +26,9 @@ pub struct Probe {
 pub struct ProbeReply {
     /// From [`Probe`].
     pub number: u64,
-    /// Its clock.
     pub clock: Utime,
     /// The newest change that it has.
     pub version: u64,
-    /// Its store.
     pub store: StoreState,
 }
 

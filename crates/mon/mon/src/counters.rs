@@ -6,7 +6,6 @@ use runtime::perf::{Average, Counter, Gauge};
 use std::cell::Cell;
 use types::MonState;
 
-/// See the module's documentation.
 pub struct Counters {
     /// What the admin socket dumps.
     pub registry: PerfCounters,

@@ -398,7 +398,6 @@ impl Shell {
 
 /// One listener's callbacks.
 pub struct Side {
-    /// The shell.
     pub shell: Rc<Shell>,
     /// Which listener.
     pub role: Role,

@@ -95,7 +95,6 @@ pub struct Tree {
 /// A file, or in restic's own backups also a folder.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its name.
     pub name: String,
     #[serde(rename = "type")]
     kind: String,

@@ -14,7 +14,6 @@ pub enum Kind {
     Records,
     /// A server, with all its disks.
     Server,
-    /// A volume.
     Volume,
     /// An image of the cloud.
     Image,
@@ -41,7 +40,6 @@ impl fmt::Display for Kind {
 /// The thing that a series of backups is of.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
-    /// Its kind.
     pub kind: Kind,
     /// It stays when the thing is renamed.
     pub id: String,
@@ -78,7 +76,6 @@ pub struct Disk {
     pub image_id: String,
     /// The RBD snapshot that was read.
     pub snapshot: String,
-    /// Its id.
     pub snapshot_id: u64,
     /// log2 of the objects' size.
     pub order: u8,

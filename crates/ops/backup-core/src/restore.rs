@@ -14,7 +14,6 @@ pub enum Step {
 /// How a step has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
     Done,
     /// It has failed, and each disk is known to be either untouched or swapped to the end.
     Failed,

@@ -22,7 +22,6 @@ const PART_BYTES: u64 = 32 << 20;
 pub struct S3Access {
     /// Its id.
     pub access_key: Option<String>,
-    /// Its secret.
     pub secret_key: Option<String>,
     /// `us-east-1` by default.
     pub region: Option<String>,

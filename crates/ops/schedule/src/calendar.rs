@@ -13,13 +13,11 @@ const UNITS: [(char, u32); 5] = [('w', 604_800), ('d', 86_400), ('h', 3600), ('m
 /// A text that is no [`Calendar`] or [`Span`].
 #[derive(thiserror::Error, Clone, Debug, PartialEq, Eq)]
 pub enum BadCalendar {
-    /// Of a calendar.
     #[error(
         "{0:?} is no schedule: write hourly, \"daily 02:30\", \"weekly sun 02:30\", \"monthly 1 02:30\" or \
          \"every 15m\""
     )]
     Calendar(String),
-    /// Of a span.
     #[error("{0:?} is no span of time: write a number and one of s, m, h, d and w, such as 90s")]
     Span(String),
 }

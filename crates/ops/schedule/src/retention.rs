@@ -10,7 +10,6 @@ use std::str::FromStr;
 /// Each rule keeps the newest item of each of so many periods that have one. Without a rule all stay.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
-#[allow(missing_docs, reason = "the names of periods")]
 pub struct Retention {
     pub last: u32,
     pub minutely: u32,

@@ -20,7 +20,6 @@ type Read<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The tables, by their names in the file.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is named as its table")]
 pub struct Described {
     pub notify: Table,
     pub stores: Table,

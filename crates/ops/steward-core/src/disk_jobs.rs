@@ -40,7 +40,6 @@ pub fn lent_user(host: &str) -> (String, String) {
 
 /// What a host shall do. It takes no device that its report does not show as free.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "as the commands `osd create`, `replace` and `remove`")]
 pub enum Task {
     Add { device: String, is_encrypted: bool },
     Replace { osd: u32, device: String },
@@ -83,7 +82,6 @@ pub struct Disk {
 
 /// How far the last order has come.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Progress {
     Step(String),
     Done,
@@ -94,7 +92,6 @@ pub enum Progress {
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default)]
 pub struct Report {
-    /// Its disks.
     pub disks: Vec<Disk>,
     /// Its OSDs, each with its devices.
     pub osds: Vec<(u32, String)>,

@@ -41,7 +41,6 @@ pub struct Claim {
 
 /// Why a disk is not replaced. The text continues a sentence that begins with the disk.
 #[derive(thiserror::Error, Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each has its message")]
 pub enum Refusal {
     #[error("is held by another restore")]
     Restoring,

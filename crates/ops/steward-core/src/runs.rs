@@ -41,7 +41,6 @@ pub struct Runs {
     pub request: Option<String>,
     /// The last one that has ended.
     pub last: Option<(i64, Outcome)>,
-    /// The first one.
     pub first: Option<i64>,
     /// The last one that removed something.
     pub last_removal: Option<i64>,

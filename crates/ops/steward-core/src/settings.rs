@@ -53,7 +53,6 @@ pub struct Target {
     pub from: Option<String>,
     /// The login at the mail server.
     pub user: Option<String>,
-    /// Its password.
     pub password: Option<String>,
     /// It gets JSON by POST.
     pub webhook: Option<String>,
@@ -283,7 +282,6 @@ impl Entry for Damping {
 
 /// All entries, each by its name.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each is named as its table")]
 pub struct Settings {
     pub notify: BTreeMap<String, Target>,
     pub stores: BTreeMap<String, StoreSettings>,

@@ -159,7 +159,6 @@ fn local_files(dir: Option<&Path>) -> Vec<PathBuf> {
     logs.chain(options).filter(|path| path.symlink_metadata().is_ok_and(|file| file.is_file())).collect()
 }
 
-/// Runs the command.
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

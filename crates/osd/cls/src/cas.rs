@@ -18,7 +18,6 @@ const ATTR: &str = "chunk_refs";
 /// Flag: the data must be the same when the chunk is there.
 const VERIFY: u64 = 1;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "cas",
     methods: &[

@@ -8,7 +8,6 @@ use crate::{Class, ClsContext, ClsError, Method};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 
-/// The class.
 pub const CLASS: Class =
     Class { name: "cephfs", methods: &[Method::rw("accumulate_inode_metadata", accumulate_inode_metadata)] };
 

@@ -12,7 +12,6 @@ use types::Errno;
 
 type Out = Result<Bytes, ClsError>;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "cmpomap",
     methods: &[

@@ -49,7 +49,6 @@ pub trait ClsContext {
 
     /// The omap header (empty when never set).
     fn omap_get_header(&mut self) -> Result<Bytes, Errno>;
-    /// Sets the omap header.
     fn omap_set_header(&mut self, header: Bytes) -> Result<(), Errno>;
     /// One omap value; `ENOENT` when the key (or the object) is absent.
     fn omap_get_val(&mut self, key: &[u8]) -> Result<Bytes, Errno>;
@@ -90,7 +89,6 @@ pub trait ClsContext {
     /// with those that methods make of it: together a name that no other write on the object has
     /// (`cls_cxx_subop_version`).
     fn subop(&self) -> (u64, u32);
-    /// Name of the object.
     fn object_name(&self) -> Bytes;
     /// The snapshot context that came with the message (`cls_get_client_features` neighbour; for
     /// `assert_snapc_seq` the object's own is [`ClsContext::snapset_seq`]).

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use denc::Decoder;
 use types::Errno;
 
-/// See the module's head.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filter {
     /// The xattr that the filter looks at, by its name in the store; empty for none.

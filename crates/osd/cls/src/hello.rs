@@ -10,7 +10,6 @@ use types::{AddrType, EntityAddr, Errno};
 
 type Out = Result<Bytes, ClsError>;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "hello",
     methods: &[

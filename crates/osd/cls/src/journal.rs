@@ -28,7 +28,6 @@ const fn w(name: &'static str, func: crate::MethodFn) -> Method {
     Method::rw(name, func)
 }
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "journal",
     methods: &[

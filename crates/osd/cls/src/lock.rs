@@ -16,7 +16,6 @@ const FLAG_MUST_RENEW: u8 = 2;
 
 const PREFIX: &str = "lock.";
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "lock",
     methods: &[

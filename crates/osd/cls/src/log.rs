@@ -15,7 +15,6 @@ type Out = Result<Bytes, ClsError>;
 /// Most entries that one call lists.
 const ENTRIES_MAX: u64 = 1000;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "log",
     methods: &[

@@ -16,17 +16,13 @@ const XATTR_NAME_MAX: usize = 100;
 /// The contents of the object.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Content {
-    /// Data.
     pub data: Vec<u8>,
-    /// Xattrs.
     pub xattrs: BTreeMap<Bytes, Bytes>,
-    /// Omap.
     pub omap: BTreeMap<Bytes, Bytes>,
     /// Omap header.
     pub header: Bytes,
 }
 
-/// See the module's head.
 #[derive(Debug, Clone)]
 pub struct MemObject {
     /// `None` for an absent object.

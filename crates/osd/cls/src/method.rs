@@ -31,7 +31,6 @@ pub type MethodFn = fn(&mut dyn ClsContext, &Bytes) -> Result<Bytes, ClsError>;
 /// One method of a class. Stock has a third flag, `CLS_METHOD_PROMOTE`, for cache tiers, which are absent.
 #[derive(Debug, Clone, Copy)]
 pub struct Method {
-    /// Name.
     pub name: &'static str,
     /// It reads the object (`CLS_METHOD_RD`): the caller needs `r` on it.
     pub reads: bool,
@@ -63,7 +62,6 @@ impl Method {
 /// A class: a name and its methods.
 #[derive(Debug, Clone, Copy)]
 pub struct Class {
-    /// Name.
     pub name: &'static str,
     /// Methods, in any order.
     pub methods: &'static [Method],

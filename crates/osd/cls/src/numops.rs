@@ -8,7 +8,6 @@ use bytes::Bytes;
 use denc::Decoder;
 use types::Errno;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "numops",
     methods: &[

@@ -29,7 +29,6 @@ const UNKNOWN: u8 = 0;
 const SUCCESS: u8 = 1;
 const FAIL: u8 = 2;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "otp",
     methods: &[

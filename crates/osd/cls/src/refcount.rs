@@ -17,7 +17,6 @@ const ATTR: &str = "refcount";
 /// The tag of a reference that nobody has written down.
 const WILDCARD: Bytes = Bytes::new();
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "refcount",
     methods: &[

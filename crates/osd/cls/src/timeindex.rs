@@ -16,7 +16,6 @@ pub const PREFIX: &[u8] = b"1_";
 /// Most entries that one call lists or removes.
 const ENTRIES_MAX: u64 = 1000;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "timeindex",
     methods: &[Method::rw("add", add), Method::r("list", list), Method::rw("trim", trim)],

@@ -14,7 +14,6 @@ type Out = Result<Bytes, ClsError>;
 /// Most entries that one call lists, and that are read at once.
 const ENTRIES_MAX: u64 = 1000;
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "user",
     methods: &[

@@ -14,7 +14,6 @@ type Out = Result<Bytes, ClsError>;
 
 const ATTR: &str = "ceph.objclass.version";
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "version",
     methods: &[

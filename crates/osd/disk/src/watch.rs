@@ -11,7 +11,6 @@ use store_core::Dev;
 /// What a device was asked to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// A read.
     Read = 0,
     /// A write, or a window of them.
     Write = 1,

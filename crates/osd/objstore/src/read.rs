@@ -24,7 +24,6 @@ pub enum StoreError {
     /// Stored bytes do not match their checksum: the unit is bad and must come from a replica.
     #[error("checksum mismatch in {oid} at {offset}")]
     Corrupt {
-        /// The object.
         oid: HObject,
         /// First bad byte's offset in the object.
         offset: u64,

@@ -48,7 +48,6 @@ pub struct OsdConfig {
     pub device_class: String,
     /// CRUSH weight at boot: size of the device in TiB.
     pub crush_weight: f64,
-    /// Heartbeats.
     pub heartbeat: HbConfig,
     /// Placement groups.
     pub pg: PgConfig,

@@ -49,11 +49,9 @@ pub enum Phase {
 pub(crate) enum TokenOwner {
     /// New maps up to this epoch.
     Maps(Epoch),
-    /// The bench.
     Bench,
     /// Nobody waits for it.
     Nobody,
-    /// A PG.
     Pg(SpgId),
 }
 
@@ -68,13 +66,11 @@ pub(crate) struct WaitingOp {
 
 /// A PG and what the OSD keeps beside it.
 pub struct PgSlot {
-    /// The PG.
     pub pg: Pg,
     /// Set when the PG is gone: it is dropped when this transaction commits.
     pub gone_at: Option<CommitToken>,
 }
 
-/// See the module's documentation.
 pub struct OsdCore {
     pub(crate) cfg: OsdConfig,
     /// The process's options, as [`OsdEvent::Options`] gave them last.
@@ -313,7 +309,6 @@ impl OsdCore {
     pub fn phase(&self) -> Phase {
         self.phase
     }
-    /// The PGs.
     pub fn pgs(&self) -> impl Iterator<Item = &Pg> {
         self.pgs.values().map(|s| &s.pg)
     }

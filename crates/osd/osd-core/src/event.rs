@@ -57,7 +57,6 @@ pub enum OsdEvent {
     },
     /// A message on a ready session.
     Message {
-        /// The session.
         session: SessionId,
         /// Where it came in.
         net: Net,
@@ -65,10 +64,7 @@ pub enum OsdEvent {
         msg: Message,
     },
     /// A session ended, or its peer lost its side.
-    Closed {
-        /// The session.
-        session: SessionId,
-    },
+    Closed { session: SessionId },
     /// The session with a monitor is ready (again).
     MonOpened,
     /// A monitor speaks.
@@ -122,12 +118,7 @@ pub enum OsdEvent {
 #[derive(Debug, Clone, PartialEq)]
 pub enum OsdEffect {
     /// Send on a session; dropped when it is gone.
-    Send {
-        /// The session.
-        session: SessionId,
-        /// The message.
-        msg: Message,
-    },
+    Send { session: SessionId, msg: Message },
     /// Send to another OSD, opening a session when there is none.
     SendOsd {
         /// Which.
@@ -136,12 +127,10 @@ pub enum OsdEffect {
         net: Net,
         /// Its address there.
         addrs: AddrVec,
-        /// The message.
         msg: Message,
     },
     /// A request will not be answered: what was kept for it (its share of the throttle) may go.
     Dropped {
-        /// The session.
         session: SessionId,
         /// The request.
         tid: u64,
@@ -165,17 +154,13 @@ pub enum OsdEffect {
     /// Send to the manager.
     SendMgr(Message),
     /// End a session.
-    Close {
-        /// The session.
-        session: SessionId,
-    },
+    Close { session: SessionId },
     /// Peers must have these feature bits from now on.
     RequireFeatures(u64),
     /// Call `Tick` again after at most this long.
     WakeIn(Duration),
     /// Answer to [`OsdEvent::Command`].
     CommandReply {
-        /// The command.
         id: u64,
         /// 0 or a negated errno.
         code: i32,
@@ -188,7 +173,6 @@ pub enum OsdEffect {
     Config(BTreeMap<String, String>),
     /// A `tell` that the process itself answers (its asker may).
     Tell {
-        /// The session.
         session: SessionId,
         /// The request's transaction.
         tid: u64,
@@ -199,7 +183,6 @@ pub enum OsdEffect {
     Log {
         /// How important.
         level: LogLevel,
-        /// The text.
         text: String,
     },
     /// The OSD must end.

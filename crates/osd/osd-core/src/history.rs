@@ -29,9 +29,7 @@ const EPOCHS_MAX: u32 = 1 << 20;
 pub struct Source<'a> {
     /// A name for messages.
     pub name: String,
-    /// Its superblock.
     pub sb: Superblock,
-    /// The store.
     pub store: &'a dyn ObjectStore,
 }
 
@@ -44,12 +42,10 @@ pub struct Segment {
     pub incs: Vec<(Epoch, Bytes)>,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// Ascending.
     pub segments: Vec<Segment>,
-    /// The newest map.
     pub newest: OsdMap,
     /// Copies that could not be used, one line each. Another store had them, or the epoch is missing.
     pub damaged: Vec<String>,
@@ -98,7 +94,6 @@ pub enum HistoryError {
     /// The newest map is lost.
     #[error("no given OSD has a readable OSDMap {epoch}, although it is the newest: {why}")]
     Newest {
-        /// Its epoch.
         epoch: Epoch,
         /// The fault of the copies.
         why: String,

@@ -81,10 +81,8 @@ impl Query {
     }
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct Loads {
-    /// This OSD.
     osd: OsdId,
     queries: Vec<Query>,
     /// Groups of operations that were answered in the event in which they came: their time is not known yet.

@@ -61,7 +61,6 @@ pub struct TakenMaps {
     pub missing_from: Option<Epoch>,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct MapStore {
     cache: BTreeMap<Epoch, Arc<OsdMap>>,

@@ -5,7 +5,6 @@ use crate::event::Peer;
 use cephx::caps::OsdCap;
 use types::Epoch;
 
-/// A session.
 #[derive(Debug)]
 pub struct Session {
     /// The other end.

@@ -10,7 +10,6 @@ use types::{Epoch, Fsid, HObject, OsdId};
 /// The OSD's identity and state. Mirrors `OSDSuperblock` in meaning; the bytes are ours.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Superblock {
-    /// The cluster.
     pub cluster_fsid: Fsid,
     /// This OSD's own id.
     pub osd_fsid: Fsid,
@@ -77,7 +76,6 @@ pub enum LoadError {
     Pg {
         /// Which.
         pgid: types::SpgId,
-        /// Why.
         why: String,
     },
 }

@@ -53,7 +53,6 @@ impl Default for HistoryConfig {
     }
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct OpTracker {
     in_flight: BTreeMap<(SessionId, u64), Tracked>,
@@ -125,7 +124,6 @@ pub struct OpCounters {
     pub rw: KindCounters,
     /// Objects that were pushed to other OSDs.
     pub recovery_ops: u64,
-    /// Their bytes.
     pub recovery_bytes: u64,
 }
 impl OpCounters {

@@ -186,7 +186,6 @@ pub struct OpEnv<'a> {
     pub session: SessionId,
     /// Features of the connection.
     pub client_features: u64,
-    /// Message flags.
     pub msg_flags: messages::OsdFlags,
     /// Snapshot that reads see (HEAD, a snap id, or SNAPDIR); writes need HEAD.
     pub snapid: SnapId,
@@ -198,7 +197,6 @@ pub struct OpEnv<'a> {
     pub last_user_version: u64,
     /// Pool or cluster fullness.
     pub full: PoolFull,
-    /// Limits.
     pub limits: &'a Limits,
     /// The PG's watches.
     pub watches: &'a WatchRegistry,
@@ -230,7 +228,6 @@ pub struct ErasureEnv<'a> {
     pub alignment: u64,
 }
 
-/// Result of one op.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OpResult {
     /// Its return value.
@@ -273,7 +270,6 @@ pub struct LogEntry {
 
 /// Change of a PG's statistics (the fields of `object_stat_sum_t` that ops change).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[allow(missing_docs)]
 pub struct StatsDelta {
     pub num_bytes: i64,
     pub num_objects: i64,
@@ -308,7 +304,6 @@ impl StatsDelta {
 pub enum WatchEffect {
     /// Attach the session to a watch (new or reconnected).
     Connect {
-        /// The watch.
         info: WatchInfo,
         /// The client pings; without pings only a lost session counts.
         will_ping: bool,
@@ -320,7 +315,6 @@ pub enum WatchEffect {
     },
     /// The watch is gone.
     Disconnect {
-        /// The watch.
         key: WatchKey,
         /// Tell the client (the object was deleted).
         tell_client: bool,
@@ -331,14 +325,11 @@ pub enum WatchEffect {
         notify_id: u64,
         /// The notifier's cookie.
         cookie: u64,
-        /// Timeout.
         timeout_secs: u32,
-        /// Payload.
         payload: Bytes,
     },
     /// A watcher acknowledges a notify.
     Ack {
-        /// Notify id.
         notify_id: u64,
         /// The watch's cookie; `None` for all watches of the client on the object (old clients).
         cookie: Option<u64>,
@@ -351,7 +342,6 @@ pub enum WatchEffect {
 /// then execute again with a [`CopyResult`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CopyRequest {
-    /// Index of the op.
     pub op_index: usize,
     /// Source name.
     pub src_name: Bytes,
@@ -368,7 +358,6 @@ pub struct CopyRequest {
 /// The answer to a [`CopyRequest`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CopyResult {
-    /// Index of the op.
     pub op_index: usize,
     /// The content, or why it could not be had.
     pub result: Result<crate::copy::CopyData, Errno>,

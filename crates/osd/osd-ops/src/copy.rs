@@ -11,7 +11,6 @@ use types::{Errno, ReqId, SnapId, Utime};
 /// Where a copy goes on (`object_copy_cursor_t`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CopyCursor {
-    /// Data offset.
     pub data_offset: u64,
     /// Last omap key.
     pub omap_offset: Bytes,
@@ -63,13 +62,11 @@ pub struct CopyData {
     pub cursor: CopyCursor,
     /// Size of the whole object.
     pub size: u64,
-    /// Its mtime.
     pub mtime: Utime,
     /// User xattrs.
     pub attrs: BTreeMap<Bytes, Bytes>,
     /// Data from the cursor that was asked for.
     pub data: Bytes,
-    /// Omap header.
     pub omap_header: Bytes,
     /// Encoded `map<string, bufferlist>` of omap pairs.
     pub omap_data: Bytes,
@@ -85,11 +82,9 @@ pub struct CopyData {
     pub omap_digest: u32,
     /// Recent requests on the object.
     pub reqids: Vec<(ReqId, u64)>,
-    /// Their return codes.
     pub reqid_return_codes: BTreeMap<u32, i32>,
     /// Truncate sequence.
     pub truncate_seq: u32,
-    /// Truncate size.
     pub truncate_size: u64,
     /// The source's user version; not on the wire (it is the reply's).
     pub user_version: u64,

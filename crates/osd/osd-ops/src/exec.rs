@@ -17,7 +17,6 @@ pub(crate) fn kib(n: u64) -> i64 {
     n.div_ceil(1024) as i64
 }
 
-/// See the module's head.
 pub(crate) struct Exec<'e, 'a> {
     pub(crate) env: &'e mut OpEnv<'a>,
     /// The state before.

@@ -56,7 +56,6 @@ error_bits! {
 /// An object as clients name it (`object_id_t`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ObjectId {
-    /// Its name.
     pub name: Bytes,
     /// Its namespace.
     pub nspace: Bytes,
@@ -168,7 +167,6 @@ impl Decode for Shard {
 pub struct InconsistentObject {
     /// [`object_error`] bits.
     pub errors: u64,
-    /// The object.
     pub object: ObjectId,
     /// The user version of the selected copy.
     pub version: u64,

@@ -16,7 +16,6 @@ pub const SS_ATTR: &[u8] = b"snapset";
 
 /// Bits of `object_info_t::flags`.
 pub mod oi_flag {
-    #![allow(missing_docs)]
     pub const LOST: u32 = 1 << 0;
     pub const WHITEOUT: u32 = 1 << 1;
     pub const DIRTY: u32 = 1 << 2;
@@ -68,7 +67,6 @@ pub type WatchKey = (u64, EntityName);
 /// A PG's notes on one object (`object_info_t`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ObjectInfo {
-    /// The object.
     pub soid: HObject,
     /// Version of the last change.
     pub version: EVersion,
@@ -90,7 +88,6 @@ pub struct ObjectInfo {
     pub watchers: BTreeMap<WatchKey, WatchInfo>,
     /// Newest truncation seen (CephFS).
     pub truncate_seq: u32,
-    /// Its size.
     pub truncate_size: u64,
     /// CRC32C of the data when [`oi_flag::DATA_DIGEST`] is set.
     pub data_digest: u32,
@@ -100,7 +97,6 @@ pub struct ObjectInfo {
     pub expected_object_size: u64,
     /// Hint: write size.
     pub expected_write_size: u64,
-    /// Hint: flags.
     pub alloc_hint_flags: u32,
 }
 

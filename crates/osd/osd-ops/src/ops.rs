@@ -20,7 +20,6 @@ const CMPEXT_BASE: u32 = 4095;
 const COPY_FROM_TRUNCATE_SEQ: u8 = 32;
 const COPY_FROM_FLAGS: u8 = 63;
 
-/// The answer of an op.
 pub(crate) enum OpAnswer {
     /// Return value (0, a positive count, or a class's error) and output.
     Done(i32, Bytes),

@@ -27,7 +27,6 @@ pub struct PgOpEnv<'a> {
     pub pg_end: HObject,
     /// Namespace of the message's locator; the one byte 0x01 means all.
     pub nspace: Bytes,
-    /// Limits.
     pub limits: &'a Limits,
     /// First object `>=` the given one that the log knows but the store lacks (recovery), or `None`.
     pub missing_from: &'a dyn Fn(&HObject) -> Option<HObject>,

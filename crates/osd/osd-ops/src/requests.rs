@@ -90,7 +90,6 @@ pub struct Request {
     pub snapc: SnapContext,
     /// Flags besides those that every client sets.
     pub flags: OsdFlags,
-    /// The ops.
     pub ops: Vec<OsdOp>,
 }
 impl Request {
@@ -123,7 +122,6 @@ pub struct Row {
 pub struct Cell {
     /// Makes the object.
     pub setup: Vec<Request>,
-    /// The request.
     pub request: Request,
     /// A `stat` of the head.
     pub probe: Request,

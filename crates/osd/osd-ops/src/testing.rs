@@ -19,7 +19,6 @@ struct MemObject {
     omap: BTreeMap<Bytes, Bytes>,
 }
 
-/// See the module's head.
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub struct MemStore {
     colls: BTreeMap<CollId, BTreeMap<HObject, MemObject>>,
@@ -242,33 +241,26 @@ impl ObjectStore for MemStore {
 /// One object's PG on a [`MemStore`]: counts versions, resolves snapshots and applies what vectors do. For
 /// tests.
 pub struct Harness {
-    /// The store.
     pub store: MemStore,
     /// The collection.
     pub coll: CollId,
     /// Last version.
     pub version: types::EVersion,
-    /// Last user version.
     pub last_user_version: u64,
     /// The snap context that writes come with.
     pub snapc: types::SnapContext,
-    /// Watches.
     pub watches: crate::watch::WatchRegistry,
     /// Clock.
     pub now: types::Utime,
-    /// The client.
     pub client: types::EntityName,
-    /// Message flags.
     pub flags: messages::OsdFlags,
     /// Fullness.
     pub full: crate::PoolFull,
-    /// Limits.
     pub limits: crate::Limits,
     /// Sum of all deltas.
     pub stats: crate::StatsDelta,
     /// Answers to copy requests.
     pub copies: Vec<crate::CopyResult>,
-    /// Next notify id.
     pub next_notify_id: u64,
     /// Where random bytes come from.
     pub rng: rng::Rng,

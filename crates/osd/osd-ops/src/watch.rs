@@ -20,7 +20,6 @@ use types::{EntityAddr, EntityName, Errno, HObject, Utime};
 
 /// `CEPH_WATCH_EVENT_*`.
 pub mod event {
-    #![allow(missing_docs)]
     pub const NOTIFY: u8 = 1;
     pub const NOTIFY_COMPLETE: u8 = 2;
     pub const DISCONNECT: u8 = 3;
@@ -41,18 +40,12 @@ pub enum WatchOut {
     },
     /// A watch has expired: persist its removal ([`crate::remove_watches`]) and hand that write's effects to
     /// [`WatchRegistry::apply`]. Asked again every few seconds until done.
-    Expire {
-        /// The object.
-        oid: HObject,
-        /// The watch.
-        key: WatchKey,
-    },
+    Expire { oid: HObject, key: WatchKey },
 }
 
 /// The client whose request caused effects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WatchOrigin {
-    /// Session.
     pub session: SessionId,
     /// The client.
     pub who: EntityName,

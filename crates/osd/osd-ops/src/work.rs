@@ -48,7 +48,6 @@ pub(crate) enum ScanFrom<'a> {
     At(&'a [u8]),
 }
 
-/// See the module's head.
 pub(crate) struct Work<'a> {
     store: &'a dyn ObjectStore,
     /// In an erasure coded pool, data comes from here.

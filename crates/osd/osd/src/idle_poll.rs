@@ -20,7 +20,6 @@ const PREEMPTIONS_MAX: u32 = 3;
 /// No poll starts for so long then.
 const BACKOFF: Duration = Duration::from_secs(2);
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct IdlePoll {
     window: Duration,

@@ -44,7 +44,6 @@ impl OfflineOsd {
         let superblock = Superblock::load(&*store).with_context(|| dir.display().to_string())?;
         Ok(OfflineOsd { dir: dir.to_owned(), superblock, store })
     }
-    /// Its store.
     pub fn store(&self) -> &dyn ObjectStore {
         &*self.store
     }

@@ -82,7 +82,6 @@ struct OsdConn {
     conn: Connection,
 }
 
-/// See the module's documentation.
 pub struct Shell {
     nets: OnceCell<Messengers>,
     link: OnceCell<MonLink>,
@@ -586,7 +585,6 @@ fn client_addr(conn: &Connection) -> EntityAddr {
 
 /// One network's view of the shell: what its messenger calls.
 pub struct Side {
-    /// The shell.
     pub shell: Rc<Shell>,
     /// Which network.
     pub net: Net,

@@ -36,7 +36,6 @@ impl PgAck {
     }
 }
 
-/// See the module's documentation.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PgAcks {
     /// In the order in which the changes became durable.

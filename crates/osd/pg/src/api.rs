@@ -29,9 +29,7 @@ pub mod op_flags {
     pub const ONDISK: u32 = 0x0004;
     /// A resend.
     pub const RETRY: u32 = 0x0008;
-    /// Reads.
     pub const READ: u32 = 0x0010;
-    /// Writes.
     pub const WRITE: u32 = 0x0020;
     /// Reads are ordered behind writes and the reverse.
     pub const RWORDERED: u32 = 0x4000;
@@ -72,7 +70,6 @@ pub struct ClientOp {
     pub snapc: SnapContext,
     /// Attempt number (`retry_attempt`), for the reply.
     pub retry_attempt: i32,
-    /// The ops.
     pub ops: Vec<OsdOp>,
 }
 impl ClientOp {
@@ -94,7 +91,6 @@ pub struct ClientReply {
     pub outputs: Vec<(i32, Bytes)>,
     /// `replay_version`.
     pub version: EVersion,
-    /// User version.
     pub user_version: u64,
     /// Epoch of the map that the PG is on.
     pub epoch: Epoch,
@@ -200,7 +196,6 @@ pub enum PgEffect {
     Redirect(Arc<ClientOp>),
     /// A `watch_notify` message to a watcher or notifier.
     WatchNotify {
-        /// The session.
         session: SessionId,
         /// The message's fields.
         notify: WatchNotify,
@@ -223,7 +218,6 @@ pub enum PgEffect {
     RequestUpThru(Epoch),
     /// The monitors should let these OSDs act for the PG; empty takes the wish back (`osd_pg_temp`).
     RequestPgTemp {
-        /// The PG.
         pgid: types::PgId,
         /// Wanted acting set.
         osds: Vec<OsdId>,
@@ -243,7 +237,6 @@ pub enum PgEffect {
     ClusterLog {
         /// An error, or a warning.
         error: bool,
-        /// The text.
         text: String,
     },
 }
@@ -257,7 +250,6 @@ pub struct WatchNotify {
     pub cookie: u64,
     /// Object version.
     pub version: u64,
-    /// The notify's id.
     pub notify_id: u64,
     /// Payload, or the collected replies.
     pub payload: Bytes,
@@ -326,7 +318,6 @@ pub struct PgConfig {
 /// Bugs that the cluster tests must see (feature `planted`, tests only).
 #[cfg(feature = "planted")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[allow(missing_docs)]
 pub enum Planted {
     AnswerBeforeAll,
     ReadUndurable,

@@ -35,7 +35,6 @@ pub struct ExecCtx<'a> {
     pub is_primary: bool,
     /// Its collection.
     pub coll: CollId,
-    /// The store.
     pub store: &'a dyn ObjectStore,
     /// The time.
     pub now: Utime,
@@ -55,7 +54,6 @@ pub struct ExecCtx<'a> {
     pub removed_snaps: &'a BTreeSet<SnapId>,
     /// The pool's own snapshots, descending (for ops without a snap context).
     pub pool_snaps: &'a [SnapId],
-    /// The pool's snap_seq.
     pub pool_snap_seq: SnapId,
     /// Number of PGs of the pool (listing cursors).
     pub pg_num: u32,

@@ -117,7 +117,6 @@ struct Peer {
     pending: Option<Grant>,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
     off: bool,

@@ -84,7 +84,6 @@ impl PoolView {
 
 /// One OSDMap, as a PG sees it.
 pub trait ClusterMap {
-    /// Its epoch.
     fn epoch(&self) -> Epoch;
     /// The pool, while it exists.
     fn pool(&self, pool: PoolId) -> Option<PoolView>;

@@ -257,9 +257,7 @@ record! {
 /// See [`PgMsg::Push`]. Pieces of an object arrive in order: data ranges ascend, then omap keys ascend.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Push {
-    /// The object.
     pub oid: HObject,
-    /// Its version.
     pub version: EVersion,
     /// First piece: receivers start over.
     pub first: bool,

@@ -266,7 +266,6 @@ impl Pg {
     pub fn info(&self) -> &PgInfo {
         &self.info
     }
-    /// The log.
     pub fn log(&self) -> &PgLog {
         &self.log
     }

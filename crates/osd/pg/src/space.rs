@@ -96,7 +96,6 @@ struct LocalReservation {
     window: u64,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct SpaceReservations {
     off: bool,

@@ -54,7 +54,6 @@ pub struct PgStatus {
     pub snaptrimq_len: u64,
     /// The members of a degraded PG that lack no object.
     pub complete_members: Vec<crate::Member>,
-    /// Backfill targets.
     pub backfill_targets: Vec<crate::Member>,
     /// The results of its scrubs.
     pub scrub: crate::scrub_msg::ScrubRecord,

@@ -45,7 +45,6 @@ pub enum Fault {
     /// A stored sum is wrong.
     #[error("{what}: {stored} are stored, {counted} were counted")]
     Sum {
-        /// Of what.
         what: String,
         /// In the checkpoint.
         stored: i64,
@@ -60,7 +59,6 @@ pub enum Fault {
     Data {
         /// Its collection.
         coll: CollId,
-        /// The object.
         oid: HObject,
         /// The first bad byte.
         offset: u64,

@@ -11,14 +11,12 @@ use crate::superblock::Superblock;
 use bytes::Bytes;
 use objstore::CollId;
 
-/// A journal record.
 pub fn fuzz_journal_record(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
     if let Some(h) = Header::parse(&b) {
         let _ = decode_record(&h, &b);
     }
 }
-/// A superblock.
 pub fn fuzz_superblock(data: &[u8]) {
     let _ = Superblock::parse(&Bytes::copy_from_slice(data));
 }

@@ -110,7 +110,6 @@ pub enum JournalOp {
     Write {
         /// Collection.
         coll: CollId,
-        /// Object.
         oid: HObject,
         /// Offset.
         off: u64,

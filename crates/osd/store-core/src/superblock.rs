@@ -33,7 +33,6 @@ pub enum ParseError {
     Newer(#[from] Unsupported),
 }
 
-/// The superblock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Superblock {
     /// Nothing in the store is of a newer level.
@@ -54,7 +53,6 @@ pub struct Superblock {
     pub next_object_id: u64,
     /// Bytes of omap keys and values.
     pub omap_bytes: u64,
-    /// Units of the index.
     pub index_units: u64,
     /// Root of the index.
     pub root: Option<PageRef>,

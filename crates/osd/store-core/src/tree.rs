@@ -55,7 +55,6 @@ pub enum TreeError {
     Level {
         /// First unit of the page.
         unit: u64,
-        /// Its level.
         level: u8,
     },
 }

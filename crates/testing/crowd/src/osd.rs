@@ -51,7 +51,6 @@ struct State {
     up_thru_requested: (Epoch, Utime),
 }
 
-/// See the module's documentation.
 pub struct Osd {
     id: OsdId,
     uuid: Fsid,

@@ -11,7 +11,6 @@ use types::{Epoch, PgId};
 pub struct Placed {
     /// Of which map.
     pub epoch: Epoch,
-    /// Its PGs.
     pub pgs: Vec<(PgId, UpActing)>,
 }
 

@@ -14,7 +14,6 @@ use std::time::Instant;
 use types::osdmap::{OsdMap, OsdMapIncremental, UpActing};
 use types::{Epoch, OsdId, PgId, PoolId, Utime};
 
-/// One PG.
 #[derive(Default)]
 pub struct Pg {
     /// Where.
@@ -65,15 +64,12 @@ pub struct Counters {
     pub bad_maps: u64,
 }
 
-/// See the module's documentation.
 pub struct World {
     /// The newest map that any of them has.
     pub map: RefCell<Rc<OsdMap>>,
-    /// The PGs.
     pub pgs: RefCell<BTreeMap<PgId, Pg>>,
     /// By OSD.
     pub shares: RefCell<Vec<Share>>,
-    /// Counters.
     pub counters: Cell<Counters>,
     /// OSDs that the map has as up and that know it.
     pub active: Cell<usize>,

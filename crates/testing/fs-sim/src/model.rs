@@ -94,7 +94,6 @@ struct Change {
     buffered_after: Option<u64>,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct Model {
     now: Stamp,

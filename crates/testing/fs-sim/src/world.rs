@@ -58,7 +58,6 @@ pub enum Ev {
     Fault,
 }
 
-/// The process of an MDS.
 pub struct MdsProcess {
     pub name: &'static str,
     pub core: Daemon,
@@ -92,7 +91,6 @@ pub struct Pending {
     pub expected: Option<Errno>,
 }
 
-/// See the module's documentation.
 pub struct World {
     pub options: Options,
     /// Nanoseconds since the start.

@@ -49,7 +49,6 @@ pub(crate) struct Process {
     pub stalled_until: Cell<u64>,
 }
 
-/// See the module's documentation.
 pub struct World {
     now: Cell<u64>,
     /// Clocks have jumped by so much.

@@ -13,11 +13,9 @@ use types::PoolId;
 pub struct Op {
     /// The oracle's name for it.
     pub request_id: RequestId,
-    /// Pool.
     pub pool: PoolId,
     /// Object.
     pub name: String,
-    /// It writes.
     pub write: bool,
     /// Snapshot to read.
     pub snap: Option<u64>,
@@ -27,7 +25,6 @@ pub struct Op {
     pub since: u64,
 }
 
-/// A client.
 pub struct Client {
     /// Its global id.
     pub gid: u64,

@@ -16,11 +16,8 @@ pub const ECANCELED: i32 = -125;
 /// A live object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Obj {
-    /// Data.
     pub data: Vec<u8>,
-    /// Xattrs.
     pub xattrs: BTreeMap<Bytes, Bytes>,
-    /// Omap.
     pub omap: BTreeMap<Bytes, Bytes>,
 }
 
@@ -37,7 +34,6 @@ pub enum Act {
     Truncate(u64),
     /// Removes the object.
     Delete,
-    /// Sets an xattr.
     SetXattr(Bytes, Bytes),
     /// Sets omap pairs.
     OmapSet(Vec<(Bytes, Bytes)>),

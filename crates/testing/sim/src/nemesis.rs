@@ -33,7 +33,6 @@ pub enum Kind {
     MonKill,
     /// Lossy sessions break.
     Breaks,
-    /// A disk is slow.
     SlowDisk,
     /// The network is slow.
     SlowNet,

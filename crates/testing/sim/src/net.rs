@@ -15,9 +15,7 @@ use types::{AddrType, EntityAddr};
 pub enum Node {
     /// The monitor with the manager's role.
     Mon,
-    /// An OSD.
     Osd(usize),
-    /// A client.
     Client(usize),
 }
 

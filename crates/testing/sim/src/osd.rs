@@ -50,7 +50,6 @@ pub struct LaneWork {
 pub struct OsdRun {
     /// The machine.
     pub core: OsdCore,
-    /// Its store.
     pub store: TapStore,
     /// Disk work.
     pub lanes: [LaneWork; 2],
@@ -68,7 +67,6 @@ pub struct OsdRun {
 
 /// The store as the core sees it; remembers what was queued, for the injected fault.
 pub struct TapStore {
-    /// The store.
     pub store: Store,
     /// Tokens queued since they were taken last.
     pub queued: Vec<CommitToken>,

@@ -18,11 +18,9 @@ const HEALING: u64 = 240 * SEC;
 /// What came of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Its seed.
     pub seed: u64,
     /// Hash over everything that happened.
     pub trace_hash: u64,
-    /// Events.
     pub events: u64,
     /// Virtual seconds.
     pub virtual_secs: f64,

@@ -12,7 +12,6 @@ struct Line {
     text: String,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct Trace {
     hash: u64,
@@ -50,7 +49,6 @@ impl Trace {
         }
         self.last.push_back(Line { at, text });
     }
-    /// The hash.
     pub fn hash(&self) -> u64 {
         self.hash
     }

@@ -19,7 +19,6 @@ pub struct Workload {
     pub(crate) depth: usize,
     /// Wait between requests, at most.
     pub(crate) think: u64,
-    /// Pools.
     pub pools: Vec<PoolId>,
     /// Clients make requests.
     pub running: bool,

@@ -195,11 +195,9 @@ pub struct Stats {
     pub objects_compared: u64,
 }
 
-/// See the module's documentation.
 pub struct World {
     /// How the run is made.
     pub opts: Options,
-    /// Its seed.
     pub seed: u64,
     /// Nanoseconds since the start.
     pub now: u64,
@@ -210,11 +208,9 @@ pub struct World {
     pub trace: Trace,
     /// The network.
     pub net: Net,
-    /// The OSDs.
     pub osds: Vec<OsdNode>,
     /// The monitor.
     pub mon: MonNode,
-    /// The clients.
     pub clients: Vec<Client>,
     /// What clients may see.
     pub oracle: Oracle,

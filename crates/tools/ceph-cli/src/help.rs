@@ -4,7 +4,6 @@
 use super::options;
 use super::sigs::{Command, flags};
 
-/// A headline.
 pub fn headline(text: &str) -> String {
     format!("\n {text} \n {}\n", "=".repeat(text.len()))
 }

@@ -44,7 +44,6 @@ impl From<ConfError> for OpenError {
     }
 }
 
-/// See the module's documentation.
 pub struct Session {
     /// The way to the monitors and to each daemon.
     pub daemons: TellClient,

@@ -112,7 +112,6 @@ pub struct Desc {
     pub times: Option<usize>,
 }
 
-/// One command.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Command {
     /// Its words and parameters.

@@ -70,7 +70,6 @@ pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Backends
 }
 
 impl Backends {
-    /// Their names.
     pub fn names(&self) -> Vec<&str> {
         self.0.keys().map(String::as_str).collect()
     }

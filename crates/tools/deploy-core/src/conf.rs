@@ -5,7 +5,6 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 use types::conf::{ConfFile, normalize_key};
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conf {
     text: String,

@@ -13,7 +13,6 @@ const SHARDS_MAX: usize = 127;
 pub enum FailureDomain {
     /// Disks: for a cluster that need not outlive a host.
     Osd,
-    /// Hosts.
     #[default]
     Host,
     /// Racks, which the operator has entered into CRUSH.

@@ -42,7 +42,6 @@ impl State {
     }
 }
 
-/// One host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     /// Its short name, by its own word.
@@ -51,7 +50,6 @@ pub struct Host {
     pub addresses: Vec<IpAddr>,
     /// The addresses that its name has on the deploying machine.
     pub resolved: Vec<IpAddr>,
-    /// Its memory.
     pub memory_mib: u64,
     /// Its processors.
     pub cpus: u32,
@@ -81,7 +79,6 @@ pub struct Host {
     /// It takes the web page's orders for its disks.
     #[serde(default)]
     pub serves_disks: bool,
-    /// Its OSDs.
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.
     pub lost: BTreeSet<u32>,
@@ -139,7 +136,6 @@ impl Host {
 pub struct Osd {
     /// Its number.
     pub id: u32,
-    /// Its uuid.
     pub uuid: String,
     /// Its host in CRUSH.
     pub host: Option<String>,
@@ -156,7 +152,6 @@ pub struct ConfigEntry {
     pub mask: String,
     /// The option.
     pub name: String,
-    /// Its value.
     pub value: String,
 }
 
@@ -171,13 +166,11 @@ pub struct Cluster {
     pub has_own_ports: bool,
     /// The hosts in CRUSH.
     pub buckets: BTreeSet<String>,
-    /// Its OSDs.
     pub osds: Vec<Osd>,
     /// Its entries for [`crate::reserved::MEMORY_OPTIONS`].
     pub memory_options: Vec<ConfigEntry>,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default)]
 pub struct World {
     /// The hosts that were asked, each with its answer or the reason for its silence.

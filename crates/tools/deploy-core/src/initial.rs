@@ -91,15 +91,12 @@ impl FirstNetworks {
 /// What `apply` creates through the API, unless the administrator's project has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resource {
-    /// The flavors.
     Flavors,
     /// The networks, their router, and the security group.
     Networks(FirstNetworks),
     /// A public image.
     Image {
-        /// Its name.
         name: String,
-        /// Its file.
         file: String,
     },
 }

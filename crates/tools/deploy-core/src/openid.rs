@@ -9,7 +9,6 @@ const END: &str = "# End of cluster.toml's part.\n";
 /// The fields are the section's options. Both files lie in the working folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[allow(missing_docs)]
 pub struct OpenId {
     issuer: String,
     client_id: String,

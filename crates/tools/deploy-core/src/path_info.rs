@@ -26,9 +26,7 @@ pub enum PathKind {
     NewFile,
     /// A whole disk.
     Disk,
-    /// A partition.
     Partition,
-    /// A folder.
     Folder,
     /// A file, a logical volume, or anything else.
     Other,

@@ -7,7 +7,6 @@ use serde::Serialize;
 
 type Checks = &'static [&'static str];
 
-/// One kind of daemon.
 #[derive(Debug, Serialize)]
 pub struct DaemonKind {
     /// The words behind `loligo` that run it.

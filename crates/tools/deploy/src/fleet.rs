@@ -22,7 +22,6 @@ fn side_by_side<T: Send, R: Send>(all: impl Iterator<Item = T>, work: impl Fn(T)
     })
 }
 
-/// See the module's documentation.
 pub struct Fleet<'a> {
     report: &'a Report,
     folder: &'a Folder,

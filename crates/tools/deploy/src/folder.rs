@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 /// One `NAME:DESTINATION` a line. These hosts get each new `mon_host`, and each upgrade.
 const HOSTS: &str = "ceph-deploy-hosts";
 
-/// See the module's documentation.
 pub struct Folder {
     /// `--ceph-conf`.
     conf: PathBuf,

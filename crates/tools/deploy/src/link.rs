@@ -62,7 +62,6 @@ pub fn start_script() -> io::Result<String> {
     ))
 }
 
-/// See the module's documentation.
 pub struct Link {
     target: Target,
     child: Child,

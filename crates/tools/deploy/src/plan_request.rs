@@ -29,7 +29,6 @@ pub enum Reach {
     All,
 }
 
-/// See the module's documentation.
 pub struct PlanRequest {
     /// Hosts, each with paths to look at. A host may come more than once.
     pub named: Vec<(Target, Vec<String>)>,

@@ -9,7 +9,6 @@ const LOG: &str = "ceph-deploy-ceph.log";
 /// The name before lines that are of no host.
 pub const OWN: &str = "ceph_deploy";
 
-/// See the module's documentation.
 pub struct Report {
     least: Level,
     log: Option<File>,

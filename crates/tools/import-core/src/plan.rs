@@ -47,7 +47,6 @@ impl fmt::Display for Finding {
     }
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct Plan {
     records: BTreeMap<&'static str, Vec<Value>>,
@@ -64,7 +63,6 @@ impl Plan {
     pub fn of_mut(&mut self, kind: Kind) -> &mut Vec<Value> {
         self.records.entry(kind.as_str()).or_default()
     }
-    /// Their ids.
     pub fn ids(&self, kind: Kind) -> Vec<String> {
         self.of(kind).iter().map(|record| field(record, "id").to_owned()).collect()
     }

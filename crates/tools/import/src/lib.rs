@@ -70,7 +70,6 @@ enum Command {
     },
 }
 
-/// Runs it.
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

@@ -83,7 +83,6 @@ pub async fn each<I, T>(
     stream::iter(items).map(|item| work(item)).buffered(AT_ONCE).inspect(|_| meter.step()).try_collect().await
 }
 
-/// See the module's documentation.
 pub struct Source {
     cloud: Cloud,
     cas: Option<String>,

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 const DRY_RUN_TRIES: u64 = 20;
 
-/// See the module's documentation.
 pub struct Target {
     pub api: Api,
 }

@@ -53,7 +53,6 @@ impl List {
         };
         out.write_all(&raw_json(&text))
     }
-    /// Its end.
     pub fn end(self, out: &mut dyn Write) -> io::Result<()> {
         match self.format {
             Format::Compact => out.write_all(b"]"),

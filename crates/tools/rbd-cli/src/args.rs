@@ -10,10 +10,8 @@ use runtime::escaped;
 use std::collections::BTreeMap;
 use types::rbd::feature;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Args {
-    /// The command.
     pub command: &'static Command,
     /// Words behind it.
     positionals: Vec<String>,

@@ -92,7 +92,6 @@ impl Plan {
     }
 }
 
-/// The command.
 pub async fn bench(call: &Call) -> Done {
     let args = &call.args;
     let snap = if args.number("io-type") == Some(kind::READ) { Snap::Maybe } else { Snap::None };

@@ -25,7 +25,6 @@ const FREES_SPACE: &[&str] = &[
     "migration commit",
 ];
 
-/// See the module's documentation.
 pub struct Call {
     /// The command line.
     pub args: Args,
@@ -42,7 +41,6 @@ impl Call {
         Call { args, conf, local: OnceCell::new(), of_pool: RefCell::default() }
     }
 
-    /// The cluster.
     pub async fn cluster(&self) -> Result<Local, Fail> {
         if let Some(local) = self.local.get() {
             return Ok(local.clone());

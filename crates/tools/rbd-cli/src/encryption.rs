@@ -10,7 +10,6 @@ use types::Errno;
 /// Longest passphrase, or key file.
 const PASSPHRASE_MAX: u64 = 8 << 20;
 
-/// The command.
 pub async fn format(call: &Call) -> Done {
     let mut arg_index = 0;
     let names = Names::read(&call.args, IMAGE, &mut arg_index, Snap::None, Strict::No)?;

@@ -33,7 +33,6 @@ pub fn path(args: &Args, arg_index: &mut usize) -> Result<String, Fail> {
 pub enum Target {
     /// A file. Holes may stay in it.
     File(File),
-    /// Stdout.
     Stdout(io::Stdout),
 }
 

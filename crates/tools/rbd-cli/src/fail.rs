@@ -2,7 +2,6 @@
 
 use types::Errno;
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fail {
     /// Lines for stderr; empty for none.

@@ -23,7 +23,6 @@ pub struct Origin {
     pub names: Names,
     /// The image's id.
     pub id: String,
-    /// It is in the trash.
     pub in_trash: bool,
 }
 
@@ -81,7 +80,6 @@ impl Sheet {
     }
 }
 
-/// The command.
 pub async fn info(call: &Call) -> Done {
     let args = &call.args;
     let mut arg_index = 0;

@@ -19,7 +19,6 @@ const CHUNK: u64 = 1 << 20;
 enum Piece {
     /// Its bytes follow in the file.
     Data,
-    /// It is zero.
     Zero,
     /// It is behind the end of the image.
     Gone,

@@ -25,9 +25,7 @@ pub fn say(line: &str) -> Done {
 /// A value with names, as JSON and XML need them.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Node {
-    /// Text.
     Text(String),
-    /// A number.
     Number(u64),
     /// True or false.
     Bool(bool),

@@ -29,9 +29,7 @@ pub enum Snap {
 /// See the module's documentation. A name that is not given is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
-    /// Pool.
     pub pool: String,
-    /// Namespace.
     pub namespace: String,
     /// Image, or group.
     pub image: String,
@@ -52,7 +50,6 @@ pub struct Keys {
     snap: &'static str,
 }
 
-/// An image.
 pub const IMAGE: Keys =
     Keys { what: "image", prefix: "", pool: "pool", namespace: "namespace", image: "image", snap: "snap" };
 /// The image that something is written to.
@@ -66,7 +63,6 @@ pub const DEST: Keys = Keys {
 };
 /// An image by its id.
 pub const ID: Keys = Keys { what: "image id", image: "image-id", ..IMAGE };
-/// A group.
 pub const GROUP: Keys = Keys { what: "group", image: "group", ..IMAGE };
 /// A group's new name.
 pub const DEST_GROUP: Keys = Keys { what: "group", image: "dest-group", ..DEST };

@@ -9,7 +9,6 @@ pub enum Kind {
     Text,
     /// Bytes, in MiB where no unit stands.
     Mib,
-    /// Bytes.
     Bytes,
     /// A plain number.
     Number,
@@ -128,10 +127,8 @@ pub fn option(name: &str) -> Option<&'static Opt> {
     OPTIONS.iter().find(|o| o.name == name)
 }
 
-/// A command.
 #[derive(Debug)]
 pub struct Command {
-    /// Its words.
     pub words: &'static str,
     /// The same, shorter; empty without.
     pub alias: &'static str,

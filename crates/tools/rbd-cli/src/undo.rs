@@ -12,7 +12,6 @@ use types::Errno;
 /// The time follows it.
 const PREFIX: &str = "loligo-import-diff.";
 
-/// See the module's documentation.
 pub struct Undo {
     image: LocalImage,
     snapshot: String,

@@ -11,7 +11,6 @@ use runtime::say::aside;
 use std::time::Duration;
 use types::Errno;
 
-/// The command.
 pub async fn watch(call: &Call) -> Done {
     let names = named(call)?;
     call.with_image(&names, true, async |image| {

@@ -314,7 +314,6 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
     Ok(())
 }
 
-/// The command.
 pub fn main(args: UpArgs) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

@@ -34,7 +34,6 @@ pub struct Disk {
     pub cluster: Option<String>,
     /// The Ceph user that opens it.
     pub user: String,
-    /// Its pool.
     pub pool: String,
     /// Its RBD image.
     pub image: String,
@@ -43,15 +42,12 @@ pub struct Disk {
 /// A server with its disks.
 #[derive(Clone, Debug)]
 pub struct Server {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
     /// Its project's name.
     pub project: String,
     /// Its compute host.
     pub host: Option<String>,
-    /// Its disks.
     pub disks: Vec<Disk>,
 }
 
@@ -68,7 +64,6 @@ pub trait Servers {
 /// A server that has data in some PGs, or may have.
 #[derive(Debug)]
 pub struct Touched<'a> {
-    /// The server.
     pub server: &'a Server,
     /// Its disks in those PGs.
     pub disks: Vec<&'a Disk>,

@@ -126,7 +126,6 @@ impl Condition {
 /// A line of `pg dump pgs_brief`.
 #[derive(Deserialize, Clone, Debug)]
 pub struct Pg {
-    /// Its id.
     #[serde(deserialize_with = "pg_id")]
     pub pgid: PgId,
     /// Such as `active+clean`.

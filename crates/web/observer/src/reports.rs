@@ -1,8 +1,6 @@
 //! The JSON of commands, as far as the page reads it. Fields have Ceph's names. Ceph leaves rates of zero
 //! out.
 
-#![allow(missing_docs)]
-
 use serde::Deserialize;
 use std::collections::BTreeMap;
 

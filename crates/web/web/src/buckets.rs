@@ -32,7 +32,6 @@ pub trait Account {
 
 /// The pages of an account.
 pub struct Buckets<'a> {
-    /// The account.
     pub account: &'a dyn Account,
     /// The URL of its list of buckets.
     pub root: &'a str,

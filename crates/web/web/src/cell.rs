@@ -26,7 +26,6 @@ impl HtmlSafe for Html {}
 
 /// The color of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Tone {
     Ok,
     Busy,
@@ -42,7 +41,6 @@ impl Tone {
     }
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Template)]
 #[template(path = "cell.html")]
 pub enum Cell {
@@ -64,7 +62,6 @@ pub enum Cell {
 
 impl HtmlSafe for Cell {}
 
-#[allow(missing_docs)]
 impl Cell {
     pub fn text(text: impl Into<String>) -> Cell {
         Cell::Text(text.into())

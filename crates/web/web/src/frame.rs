@@ -50,7 +50,6 @@ pub fn browser_headers(path: &str) -> &'static [&'static str] {
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "it is rendered at once")]
 pub enum Response {
-    /// A page.
     Page(Page),
     /// The browser goes to this URL.
     Redirect(String),
@@ -106,7 +105,6 @@ impl Layout<'_> {
     }
 }
 
-/// See the module's documentation.
 pub struct Frame<S> {
     site: S,
     cookie: &'static str,

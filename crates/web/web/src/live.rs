@@ -15,7 +15,6 @@ const USER_STREAMS_MAX: usize = 16;
 /// After a rendering, all streams pause for so many times as long. So they take a fifth of the thread.
 const PAUSE_FACTOR: u32 = 4;
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct Streams {
     /// Each stream holds a reference to its user's entry.

@@ -10,7 +10,6 @@ const POINTS_MAX: u32 = 180;
 
 /// What a plot measures.
 #[derive(Clone, Copy)]
-#[allow(missing_docs)]
 pub enum Unit {
     Count,
     Percent,

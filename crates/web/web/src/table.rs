@@ -42,7 +42,6 @@ impl ListQuery {
 #[derive(Clone, Copy, Debug)]
 pub struct Column(pub &'static str, pub &'static str);
 
-/// One row.
 #[derive(Clone, Debug)]
 pub struct Row {
     id: String,

@@ -23,7 +23,6 @@ pub struct NavGroup {
 pub struct Work {
     /// A link to the resource.
     pub subject: Cell,
-    /// Its state.
     pub state: Cell,
     /// Why it has failed.
     pub reason: String,
@@ -50,7 +49,6 @@ pub struct Chrome {
 
 /// See the module's documentation. One that is no GET has passed the CSRF check.
 pub struct Visit {
-    /// The request.
     pub request: Request,
     /// The value that the site gave at the login. It comes from the browser, so the site must verify it.
     pub session: Option<String>,

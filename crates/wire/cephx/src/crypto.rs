@@ -345,7 +345,6 @@ impl Decode for CryptoKey {
     }
 }
 
-/// AUTH_ENC_MAGIC.
 const AUTH_ENC_MAGIC: u64 = 0xff00_9cad_8826_aa55;
 const AES_IV: &[u8; 16] = b"cephsageyudagreg";
 

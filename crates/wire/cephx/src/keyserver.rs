@@ -32,7 +32,6 @@ pub const ROTATING_SERVICES: [EntityType; 5] =
 /// A principal's key and capabilities. Caps are *encoded* strings by service name, as stock keeps them.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct EntityAuth {
-    /// The key.
     pub key: CryptoKey,
     /// Service name to encoded capability string.
     pub caps: BTreeMap<String, Bytes>,

@@ -319,7 +319,6 @@ pub struct SessionAuthInfo {
     pub secret_id: u64,
     /// That secret.
     pub service_secret: CryptoKey,
-    /// The ticket.
     pub ticket: AuthTicket,
     /// Fresh session key.
     pub session_key: CryptoKey,

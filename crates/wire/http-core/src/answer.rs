@@ -5,14 +5,12 @@ use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use serde_json::Value;
 use std::fmt;
 
-/// See the module's documentation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Answer {
     /// HTTP's status code.
     pub status: u16,
     /// Names in lower case, with values.
     pub headers: Vec<(String, String)>,
-    /// The body.
     pub body: Bytes,
 }
 
@@ -28,7 +26,6 @@ impl Answer {
     pub fn empty(status: u16) -> Answer {
         Answer { status, headers: Vec::new(), body: Bytes::new() }
     }
-    /// JSON.
     pub fn json(status: u16, body: &Value) -> Answer {
         // `to_string` would pass each small piece through a formatter.
         Answer::text(status, "application/json", serde_json::to_vec(body).expect("a value is JSON"))

@@ -5,7 +5,6 @@
 use crate::{Answer, Request};
 use serde_json::{Value, json};
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// HTTP's status code.
@@ -51,7 +50,6 @@ impl Fault {
     pub fn busy(message: impl Into<String>) -> Fault {
         Fault::new(503, message).with("retry-after", "1")
     }
-    /// Of this kind.
     pub fn kind(mut self, kind: &'static str) -> Fault {
         self.kind = kind;
         self

@@ -5,7 +5,6 @@ use crate::{Fault, Request};
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
 
-/// See the module's documentation.
 #[derive(Clone, Copy, Debug)]
 pub struct Fields<'a>(pub &'a Map<String, Value>);
 
@@ -90,7 +89,6 @@ impl<'a> Fields<'a> {
     pub fn flag(self, name: &str) -> Result<Option<bool>, Fault> {
         Ok(self.is(name, "boolean", Value::is_boolean)?.and_then(Value::as_bool))
     }
-    /// An object.
     pub fn object(self, name: &str) -> Result<Option<Fields<'a>>, Fault> {
         Ok(self.is(name, "object", Value::is_object)?.and_then(Value::as_object).map(Fields))
     }

@@ -2,7 +2,6 @@
 
 use crate::{Fault, Request};
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Paging {
     /// So many items at most.
@@ -14,7 +13,6 @@ pub struct Paging {
 /// One page.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Cut<T> {
-    /// Its items.
     pub items: Vec<T>,
     /// There are more behind them.
     pub more: bool,

@@ -57,7 +57,6 @@ impl Request {
 
 /// The operator of a filter such as `created_at=gte:2026-01-02T03:04:05Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Comparison {
     Lt,
     Lte,

@@ -37,7 +37,6 @@ pub const CLIENT_HEADER: &str = "x-loligo-client";
 
 /// A way to work with a thing. Services know no others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs)]
 pub enum Method {
     Get,
     Head,
@@ -61,13 +60,11 @@ impl Method {
     pub fn parse(name: &str) -> Option<Method> {
         METHODS.iter().find(|(_, n)| *n == name).map(|(m, _)| *m)
     }
-    /// Its name.
     pub fn name(self) -> &'static str {
         METHODS.iter().find(|(m, _)| *m == self).map_or("", |(_, n)| n)
     }
 }
 
-/// See the module's documentation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     /// `req-` and a UUID, new for each request: the thread through the logs.
@@ -83,7 +80,6 @@ pub struct Request {
     pub query: String,
     /// Name in lower case and value; only those of [`KEPT_HEADERS`].
     pub headers: Vec<(String, String)>,
-    /// The body.
     pub body: Bytes,
     /// Scheme and host as the client knows them, for links: `http://10.0.0.1:5000`.
     pub host: String,

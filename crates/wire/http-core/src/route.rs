@@ -5,7 +5,6 @@ use crate::request::{Method, decoded};
 /// One line of a service's table.
 #[derive(Clone, Copy, Debug)]
 pub struct Route<T> {
-    /// The method.
     pub method: Method,
     /// The path; `{name}` stands for one part of it.
     pub path: &'static str,

@@ -34,7 +34,6 @@ pub struct Limits {
     pub refusal: fn(&Request, &Fault) -> Answer,
     /// The headers that a request for this path keeps besides [`KEPT_HEADERS`].
     pub more_headers: fn(&str) -> &'static [&'static str],
-    /// Bytes of a body.
     pub body_bytes: usize,
     /// From the end of one request to the end of the next one's head. Clients keep connections open between
     /// requests, so it is long.

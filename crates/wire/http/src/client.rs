@@ -44,7 +44,6 @@ impl Pool {
     }
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug)]
 pub struct Client {
     authority: String,

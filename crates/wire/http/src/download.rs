@@ -14,13 +14,11 @@ use tokio::time::timeout;
 /// A response whose body is still to come.
 #[derive(Debug)]
 pub struct Download {
-    /// Its status.
     pub status: u16,
     /// The target of a redirect.
     pub location: Option<String>,
     /// It marks the end of its body, so a part cannot be taken for the whole.
     pub is_framed: bool,
-    /// Its body.
     pub body: Body,
 }
 

@@ -108,7 +108,6 @@ pub struct Source {
     /// Its length. A source that ends before breaks the connection, so that no client takes a part for the
     /// whole.
     pub length: u64,
-    /// The pieces.
     pub pieces: mpsc::Receiver<Bytes>,
 }
 
@@ -122,7 +121,6 @@ impl Source {
 pub struct Reply {
     /// The answer; its own body is not sent when there is a file.
     pub answer: Answer,
-    /// The file.
     pub file: Option<Source>,
 }
 impl From<Answer> for Reply {

@@ -44,7 +44,6 @@ impl std::fmt::Debug for SessionKeys {
 /// The first step of the connecting side.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthRequest {
-    /// METHOD_*.
     pub method: u32,
     /// MODE_* in order of preference.
     pub modes: Vec<u32>,
@@ -75,7 +74,6 @@ pub trait ClientAuth {
 pub struct AuthedPeer {
     /// Full entity name as keyrings have it (`client.admin`, `osd.3`).
     pub entity: String,
-    /// Its global id.
     pub global_id: u64,
     /// True when the ticket (or the monitor) grants everything (`allow_all`).
     pub allow_all: bool,

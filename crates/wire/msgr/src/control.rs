@@ -32,7 +32,6 @@ fn put_list(e: &mut Encoder, l: &[u32]) {
     l.iter().for_each(|&v| e.u32(v));
 }
 
-/// HELLO.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     /// Sender's type.
@@ -53,7 +52,6 @@ impl Hello {
     }
 }
 
-/// AUTH_REQUEST.
 pub(crate) fn encode_auth_request(r: &crate::auth::AuthRequest) -> Bytes {
     payload(|e| {
         e.u32(r.method);

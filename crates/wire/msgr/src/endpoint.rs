@@ -89,7 +89,6 @@ pub enum Event {
         transport: TransportId,
         /// The bytes that were left to write.
         rest: OutBuf,
-        /// Why.
         why: MsgrError,
     },
     /// Ask the owner, then [`Endpoint::provide_server_auth`] and [`Endpoint::received`] again.
@@ -98,7 +97,6 @@ pub enum Event {
         transport: TransportId,
         /// Type that the peer claims.
         peer_type: EntityType,
-        /// Its socket.
         from: SocketAddr,
         /// A v1 authorizer.
         is_v1: bool,
@@ -118,7 +116,6 @@ pub enum Event {
     Accepted(SessionId),
     /// A session that the peer opened got another transport.
     Resumed(SessionId),
-    /// A message.
     Message(SessionId, Message),
     /// A session is gone.
     Reset(SessionId, MsgrError),

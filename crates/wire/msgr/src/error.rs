@@ -64,7 +64,6 @@ pub enum MsgrError {
     /// A frame or tag that does not belong here.
     #[error("unexpected tag {tag} while {during}")]
     Unexpected {
-        /// The tag.
         tag: u8,
         /// The work of the session at that moment.
         during: &'static str,

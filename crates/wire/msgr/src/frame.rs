@@ -19,7 +19,6 @@ use bytes::{Buf, Bytes, BytesMut};
 use messages::known_crc;
 
 /// Frame tags.
-#[allow(missing_docs)]
 pub mod tag {
     pub const HELLO: u8 = 1;
     pub const AUTH_REQUEST: u8 = 2;
@@ -79,7 +78,6 @@ pub struct FrameLimits {
 /// One received frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Its tag.
     pub tag: u8,
     /// Segments; those it did not have are empty.
     pub segs: [Bytes; 4],

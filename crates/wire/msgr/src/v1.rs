@@ -80,9 +80,7 @@ pub enum V1Event {
 pub struct Connect {
     /// Its address, completed from the socket where it did not know its IP.
     pub addr: EntityAddr,
-    /// Its type.
     pub peer_type: EntityType,
-    /// Its features.
     pub features: u64,
     /// It had a session, and wants to go on with it.
     pub resumes: bool,
@@ -149,7 +147,6 @@ pub struct V1 {
     features: u64,
     signer: Option<aes::Aes128>,
     is_stateful: bool,
-    /// Peer's type.
     pub peer_type: EntityType,
     /// Server side: who the client is; none without authorizer.
     pub peer: Option<AuthedPeer>,

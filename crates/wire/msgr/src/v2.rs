@@ -116,7 +116,6 @@ pub struct V2 {
     pub addr_seen_by_peer: EntityAddr,
     /// Keys of this transport.
     pub keys: SessionKeys,
-    /// MODE_*.
     pub mode: u32,
     /// Server side: who the client is.
     pub peer: Option<AuthedPeer>,

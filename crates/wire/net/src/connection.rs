@@ -138,7 +138,6 @@ impl Connection {
         *self.0.authed.borrow_mut() = Some(peer);
         *self.0.keys.borrow_mut() = keys;
     }
-    /// The keys of the session.
     pub fn session_keys(&self) -> SessionKeys {
         self.0.keys.borrow().clone()
     }
@@ -146,7 +145,6 @@ impl Connection {
     pub fn peer_name(&self) -> EntityName {
         self.0.peer_name.get()
     }
-    /// The peer's type.
     pub fn peer_type(&self) -> EntityType {
         self.0.peer_name.get().kind
     }

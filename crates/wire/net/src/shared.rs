@@ -41,7 +41,6 @@ pub(crate) struct Sock {
     pub(crate) blocked: bool,
 }
 
-/// See the module's documentation.
 pub(crate) struct MsgrInner {
     pub(crate) ep: RefCell<Endpoint>,
     /// `None` once it is shut down.

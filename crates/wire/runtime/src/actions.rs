@@ -9,7 +9,6 @@ use crate::no_effect::has_no_effect;
 /// A flag that a daemon obeys instead of starting. Names have underscores.
 #[derive(Clone, Copy, Debug)]
 pub struct Action {
-    /// The flag.
     pub flag: &'static str,
     /// Flags that may accompany it.
     pub with: &'static [&'static str],

@@ -26,7 +26,6 @@ pub enum KeyError {
     /// The file has no entry for this name.
     #[error("no key for {name} in {path}")]
     NoEntry {
-        /// Name.
         name: String,
         /// File.
         path: String,

@@ -64,7 +64,6 @@ pub enum SetError {
     Invalid {
         /// Option.
         name: String,
-        /// Value.
         value: String,
         /// Its type.
         kind: &'static str,

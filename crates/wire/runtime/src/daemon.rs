@@ -27,7 +27,6 @@ pub enum StartError {
     NoUser {
         /// `user` or `group`.
         what: &'static str,
-        /// Its name.
         name: String,
     },
     /// The system refused.

@@ -161,7 +161,6 @@ fn open(path: &Path) -> io::Result<File> {
 
 /// The log of a thread, until this goes.
 pub struct Logging {
-    /// The log.
     pub log: Log,
     _thread_guard: DefaultGuard,
 }

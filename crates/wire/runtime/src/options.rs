@@ -25,7 +25,6 @@ pub enum Kind {
     Size,
     /// Seconds, or with s, m, h, d, w behind.
     Secs,
-    /// A uuid.
     Uuid,
     /// An address or list of them; checked where it is used.
     Addr,
@@ -106,7 +105,6 @@ pub fn parse_secs(text: &str) -> Option<f64> {
     Some(n * unit)
 }
 
-/// One option.
 #[derive(Clone, Copy, Debug)]
 pub struct OptionDef {
     /// Name with underscores.

@@ -30,11 +30,9 @@ impl Counter {
 #[derive(Clone, Debug, Default)]
 pub struct Gauge(Arc<AtomicU64>);
 impl Gauge {
-    /// Sets it.
     pub fn set(&self, n: u64) {
         self.0.store(n, Relaxed);
     }
-    /// Adds.
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Relaxed);
     }

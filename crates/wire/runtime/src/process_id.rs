@@ -13,7 +13,6 @@ const PF_KTHREAD: u64 = 0x20_0000;
 /// One process of this boot. It stays the same through `exec`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProcessId {
-    /// Its pid.
     pub pid: u32,
     /// When it was forked, in clock ticks since the boot.
     pub start_ticks: u64,

@@ -144,7 +144,6 @@ pub struct Open {
 pub struct Process {
     /// Options, which change while it runs.
     pub config: SharedConfig,
-    /// Its log.
     pub log: Log,
     /// Commands of the admin socket, which `ceph tell` reaches too.
     pub admin: AdminSocket,

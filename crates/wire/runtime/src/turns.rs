@@ -7,7 +7,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
-/// See the module's documentation.
 pub struct Turns<W> {
     waiting: RefCell<VecDeque<W>>,
     busy: Cell<bool>,

@@ -33,7 +33,6 @@ pub enum ApplyError {
     /// An OSD id that the map has no room for.
     #[error("incremental names osd.{osd}, max_osd is {max_osd}")]
     Osd {
-        /// The OSD.
         osd: OsdId,
         /// Size of the map.
         max_osd: i32,

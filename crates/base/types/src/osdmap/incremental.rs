@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Changes to a map. `Default` changes nothing. Fields whose "no change" is a number on the wire are `Option`
 /// here.
 #[derive(Clone, PartialEq, Debug, Default)]
-#[allow(missing_docs)]
 pub struct OsdMapIncremental {
     pub fsid: Fsid,
     /// The epoch that applying this leads to.

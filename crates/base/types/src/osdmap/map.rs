@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Bits of an OSD's state (`CEPH_OSD_*`).
-#[allow(missing_docs)]
 pub mod state {
     pub const EXISTS: u32 = 1 << 0;
     pub const UP: u32 = 1 << 1;
@@ -51,7 +50,6 @@ pub mod state {
 }
 
 /// Flags of the whole map (`CEPH_OSDMAP_*`).
-#[allow(missing_docs)]
 pub mod flag {
     pub const NEARFULL: u32 = 1 << 0;
     pub const FULL: u32 = 1 << 1;
@@ -117,7 +115,6 @@ pub mod flag {
 }
 
 /// Release numbers (`ceph_release_t`) as they are in maps.
-#[allow(missing_docs)]
 pub mod release {
     pub const UNKNOWN: u8 = 0;
     pub const JEWEL: u8 = 10;
@@ -175,7 +172,6 @@ pub const OSDS_MAX: i32 = 65_536;
 
 /// Settings of a stretch cluster (`ceph mon enable_stretch_mode`). Carried, not acted upon.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[allow(missing_docs)]
 pub struct StretchMode {
     pub enabled: bool,
     pub bucket_count: u32,
@@ -193,7 +189,6 @@ pub type Blocklist = BTreeMap<EntityAddr, Utime>;
 
 /// The cluster's OSDs and pools at one epoch. Change one only with [`OsdMap::apply_incremental`].
 #[derive(Clone, PartialEq, Debug)]
-#[allow(missing_docs)]
 pub struct OsdMap {
     pub fsid: Fsid,
     pub epoch: Epoch,
@@ -375,12 +370,10 @@ impl OsdMap {
         let affinity = self.osd_primary_affinity.as_ref().zip(self.index(osd));
         affinity.and_then(|(a, i)| a.get(i).copied()).unwrap_or(AFFINITY_MAX)
     }
-    /// A pool.
     #[inline]
     pub fn pool(&self, id: PoolId) -> Option<&PgPool> {
         self.pools.get(&id).map(|p| &**p)
     }
-    /// A pool's name.
     pub fn pool_name(&self, id: PoolId) -> Option<&str> {
         self.pool_names.get(&id).map(String::as_str)
     }

@@ -38,7 +38,6 @@ impl OsdMap {
         Some(PgId { pool: loc.pool, seed })
     }
 
-    /// The PG of an object.
     pub fn object_to_pg(&self, loc: &ObjectLocator, name: &[u8]) -> Option<PgId> {
         self.object_to_raw_pg(loc, name).and_then(|raw| self.raw_pg_to_pg(raw))
     }

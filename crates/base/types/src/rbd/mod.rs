@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Feature bits of an image (`rbd/features.h`).
 pub mod feature {
-    #![allow(missing_docs)]
     pub const LAYERING: u64 = 1 << 0;
     pub const STRIPINGV2: u64 = 1 << 1;
     pub const EXCLUSIVE_LOCK: u64 = 1 << 2;
@@ -72,7 +71,6 @@ pub mod feature {
 
 /// Bits of `op_features`.
 pub mod op_feature {
-    #![allow(missing_docs)]
     pub const CLONE_PARENT: u64 = 1 << 0;
     pub const CLONE_CHILD: u64 = 1 << 1;
     pub const GROUP: u64 = 1 << 2;
@@ -83,11 +81,9 @@ pub mod op_feature {
 /// Where an image's parent is (`cls_rbd_parent`, version 2).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Parent {
-    /// Its pool.
     pub pool: i64,
     /// Its namespace; empty for the default one.
     pub namespace: String,
-    /// The image's id.
     pub image_id: String,
     /// The snapshot.
     pub snap: SnapId,
@@ -163,7 +159,6 @@ impl Decode for Parent {
 
 /// Kinds of snapshot namespace.
 pub mod snap_ns {
-    #![allow(missing_docs)]
     pub const USER: u32 = 0;
     pub const GROUP: u32 = 1;
     pub const TRASH: u32 = 2;
@@ -268,7 +263,6 @@ impl Decode for MirrorNamespace {
 
 /// Protection of a snapshot.
 pub mod protection {
-    #![allow(missing_docs)]
     pub const UNPROTECTED: u8 = 0;
     pub const UNPROTECTING: u8 = 1;
     pub const PROTECTED: u8 = 2;
@@ -298,9 +292,7 @@ pub mod object_state {
 /// A snapshot of an image (`cls_rbd_snap`, version 8).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Snap {
-    /// Its id.
     pub id: SnapId,
-    /// Its name.
     pub name: String,
     /// The image's size then.
     pub image_size: u64,
@@ -389,9 +381,7 @@ impl Snap {
 /// A clone of a snapshot (`cls::rbd::ChildImageSpec`).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Child {
-    /// Its pool.
     pub pool: i64,
-    /// The image's id.
     pub image_id: String,
     /// Its namespace; empty for the default one.
     pub namespace: String,
@@ -421,7 +411,6 @@ impl Decode for Child {
 pub struct TrashImage {
     /// Who moved it there: 0 a user.
     pub source: u8,
-    /// Its name.
     pub name: String,
     /// When.
     pub deletion_time: Utime,
@@ -457,11 +446,9 @@ impl Decode for TrashImage {
 /// A snapshot as clients get it (`cls::rbd::SnapshotInfo`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SnapInfo {
-    /// Its id.
     pub id: SnapId,
     /// Its kind, with what belongs to that.
     pub namespace: SnapNamespace,
-    /// Its name.
     pub name: String,
     /// The image's size then.
     pub image_size: u64,

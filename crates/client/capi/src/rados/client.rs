@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// See the module's documentation.
 pub struct Client {
     conf: Conf,
     is_connecting: AtomicBool,

@@ -13,7 +13,6 @@ struct State {
     waiters: Vec<Waiter>,
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct InFlightWrites(Mutex<State>);
 

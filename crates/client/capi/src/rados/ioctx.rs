@@ -12,9 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::{PoolId, SnapId};
 
-/// See the module's documentation.
 pub struct IoCtx {
-    /// Its client.
     pub client: Arc<Client>,
     cluster: Cluster,
     pool: Mutex<Pool<Cluster>>,

@@ -14,7 +14,6 @@ use std::ffi::c_int;
 /// Gives an operation's output to the program.
 type Sink = Box<dyn FnOnce(&OpReply) + Send>;
 
-/// See the module's documentation.
 pub struct Compound {
     op: Op,
     /// By the operation's place.

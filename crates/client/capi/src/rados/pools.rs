@@ -43,7 +43,6 @@ impl Client {
 }
 
 impl IoCtx {
-    /// The pool's name.
     pub fn pool_name(&self) -> Result<String, Errno> {
         self.client.pool_name(self.settings().id)
     }

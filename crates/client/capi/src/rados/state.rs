@@ -10,7 +10,6 @@ use tokio::sync::Notify;
 
 /// A watch of a program.
 pub struct Watch {
-    /// The object.
     pub object: Bytes,
     /// As it was when the watch began.
     pub pool: Pool<Cluster>,

@@ -26,7 +26,6 @@ const NAMES: [[&str; 3]; 6] = [
     ["cmp", "cmp_bytes", "cmp_latency"],
 ];
 
-/// See the module's documentation.
 pub struct Counts {
     registry: PerfCounters,
     group: String,

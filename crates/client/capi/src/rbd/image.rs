@@ -13,7 +13,6 @@ use std::future::Future;
 use std::sync::Arc;
 use types::SnapId;
 
-/// See the module's documentation.
 pub struct Opened {
     pub client: Arc<Client>,
     pub pool: Pool<Cluster>,

@@ -8,7 +8,6 @@ use std::ffi::c_int;
 pub trait Record: Copy {
     /// One without texts.
     const EMPTY: Self;
-    /// Its texts.
     fn texts(&self) -> impl IntoIterator<Item = Given>;
 }
 

@@ -25,7 +25,6 @@ pub const FLATTEN: c_int = 11;
 pub const CLONE_FORMAT: c_int = 12;
 const LAST: c_int = 13;
 
-/// See the module's documentation.
 #[derive(Clone, Default)]
 pub struct Options {
     numbers: BTreeMap<c_int, u64>,

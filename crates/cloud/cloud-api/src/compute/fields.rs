@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 /// A name, which is not blank.
 pub type Name = Text<1, 255>;
-/// A description.
 pub type Description = Text<0, 255>;
 
 /// The longest label of a DNS name.
@@ -111,7 +110,6 @@ impl Parse for UserData {
     }
 }
 
-/// A tag.
 pub struct Tag;
 
 impl Wire for Tag {

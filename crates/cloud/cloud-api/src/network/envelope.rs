@@ -12,7 +12,6 @@ pub trait Resource: Render<Value = Self> + Sized {
     const ONE: &str;
     /// The key of a list.
     const MANY: &str;
-    /// Its JSON.
     fn json(self) -> Json {
         Self::render(self, 0)
     }

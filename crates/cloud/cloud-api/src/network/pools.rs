@@ -6,7 +6,6 @@ use crate::{Flag, Flatten, Ignored, Json, List, Minor, Nullable, Render, Text, W
 use serde_json::json;
 
 /// The length of a prefix. Stock writes it as text, but after a `PUT` as a number.
-#[allow(missing_docs)]
 pub enum Length {
     Text(u8),
     Number(u8),

@@ -86,7 +86,6 @@ fn content() -> Content {
     }
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Scene {
     cloud: Cloud,

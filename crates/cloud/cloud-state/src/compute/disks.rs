@@ -57,14 +57,12 @@ pub struct NewDisk {
     pub anew: bool,
 }
 
-/// See the module's documentation.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub enum DiskJob {
     /// These are there.
     Make(Vec<NewDisk>),
     /// This one is a disk with the files that the guest reads about itself.
     Config {
-        /// Its name.
         name: String,
         /// Unused. Programs of format level 1 read no record without it.
         bytes: [u8; 0],
@@ -74,14 +72,12 @@ pub enum DiskJob {
     },
     /// It has at least so many bytes. Before that, the snapshot [`BEFORE_RESIZE`] keeps it as it is.
     Grow {
-        /// Its name.
         name: String,
         /// Its size.
         bytes: u64,
     },
     /// It is as it was at [`BEFORE_RESIZE`], if there is such a snapshot.
     GoBack {
-        /// Its name.
         name: String,
         /// An older snapshot is of an earlier resize, and is only removed. Records have none: it is looked up
         /// when the order is given.
@@ -89,10 +85,7 @@ pub enum DiskJob {
         not_before: Timestamp,
     },
     /// The snapshot [`BEFORE_RESIZE`] is gone.
-    Forget {
-        /// Its name.
-        name: String,
-    },
+    Forget { name: String },
     /// These are gone, with their snapshots.
     Remove(Vec<String>),
     /// All clients that have these images open or locked are shut out of their clusters. Each may be a

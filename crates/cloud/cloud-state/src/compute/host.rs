@@ -10,7 +10,6 @@ use host_state::hardware::is_default;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
-/// See the module's documentation.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Host {
     pub name: String,

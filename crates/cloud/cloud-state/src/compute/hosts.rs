@@ -41,7 +41,6 @@ pub enum QueryStatus {
     NoAnswer,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct Hosts {
     last_heartbeat: RefCell<BTreeMap<String, Utime>>,

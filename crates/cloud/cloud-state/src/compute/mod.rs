@@ -1,7 +1,5 @@
 //! The compute service's records and orders, and the leader's memory of hosts.
 
-#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
-
 mod cpu;
 mod disks;
 mod fence;

@@ -11,14 +11,11 @@ use types::Utime;
 /// Levels of projects, and so the longest way up.
 pub const DEPTH_MAX: usize = 5;
 
-/// See the module's documentation.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// The token.
     pub token: Token,
     /// Ids of the roles that count.
     pub roles: BTreeSet<String>,
-    /// Their names.
     pub role_names: BTreeSet<String>,
     /// The domain that the token is for, or that its project is in.
     pub scope_domain: Option<String>,

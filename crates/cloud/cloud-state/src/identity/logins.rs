@@ -17,7 +17,6 @@ const USERS_MAX: usize = 100_000;
 const PASSCODES_MAX: u32 = 5;
 const PASSCODE_PAUSE: u64 = 300;
 
-/// See the module's documentation.
 pub struct Logins {
     /// Lives as long as the process. The store says nothing about this memory.
     key: [u8; 32],

@@ -1,7 +1,5 @@
 //! Identity's records, and the tokens and callers that all services check.
 
-#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
-
 mod caller;
 mod delegation;
 mod limits;

@@ -133,7 +133,6 @@ pub const MULTI_FACTOR_ENABLED: &str = "multi_factor_auth_enabled";
 pub const MULTI_FACTOR_RULES: &str = "multi_factor_auth_rules";
 pub const LOGIN_METHODS: [&str; 5] = ["password", "totp", "token", "application_credential", "openid"];
 
-/// A user.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct User {
     pub id: String,
@@ -387,7 +386,6 @@ impl Row for Assignment {
     }
 }
 
-/// A region.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Region {
     pub id: String,

@@ -34,15 +34,12 @@ pub const GRACE_US: u64 = 2 * 86_400 * 1_000_000;
 pub enum Scope {
     /// Nothing: its holder can learn what there is, and log in further.
     None,
-    /// A project.
     Project(String),
-    /// A domain.
     Domain(String),
     /// The whole cloud.
     System,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
     /// Whose it is.

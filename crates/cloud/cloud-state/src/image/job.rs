@@ -7,21 +7,14 @@ use crate::storage::Location;
 pub enum ImageJob {
     /// Look whether somebody still sends the file. Done when nobody does.
     Watch {
-        /// The image.
         image: String,
         /// The upload.
         ticket: String,
     },
     /// Make it a copy of a volume, and tell what is in it.
-    Copy {
-        /// The image.
-        image: String,
-        /// The volume.
-        volume: Location,
-    },
+    Copy { image: String, volume: Location },
     /// Make it a copy of a server's disk, and tell what is in it.
     Disk {
-        /// The image.
         image: String,
         /// The disk's name in the pool of servers' disks.
         disk: String,
@@ -29,13 +22,9 @@ pub enum ImageJob {
         needs_checksums: bool,
     },
     /// Make it a file without bytes.
-    Empty {
-        /// The image.
-        image: String,
-    },
+    Empty { image: String },
     /// Download its file, and tell what is in it.
     Download {
-        /// The image.
         image: String,
         /// The source.
         uri: String,
@@ -45,8 +34,5 @@ pub enum ImageJob {
         project: String,
     },
     /// Remove it. Its clones stay whole.
-    Delete {
-        /// The image.
-        image: String,
-    },
+    Delete { image: String },
 }

@@ -115,7 +115,6 @@ pub enum Writer {
     Download { uri: String },
 }
 
-/// An image.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Image {
     pub id: String,

@@ -1,7 +1,5 @@
 //! The network service's records and options.
 
-#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
-
 mod attributes;
 mod default_rules;
 mod forwarding;

@@ -22,7 +22,6 @@ crate::string_enum::string_enum! {
     }
 }
 
-/// A type of groups.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct GroupType {
     pub id: String,

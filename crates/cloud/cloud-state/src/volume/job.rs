@@ -71,7 +71,6 @@ pub enum CopyPurpose {
 pub enum VolumeJob {
     /// Make a volume's image.
     Create {
-        /// The volume.
         volume: Location,
         /// GiB.
         size: u64,
@@ -86,7 +85,6 @@ pub enum VolumeJob {
     },
     /// Replace its bytes by those of an image; make it first if it is not there.
     Reimage {
-        /// The volume.
         volume: Location,
         /// GiB.
         size: u64,
@@ -101,14 +99,12 @@ pub enum VolumeJob {
     },
     /// Turn off the RBD features that allow one writer at a time, or turn them on again.
     Share {
-        /// The volume.
         volume: Location,
         /// They are off.
         shared: bool,
     },
     /// Make it as large as this.
     Extend {
-        /// The volume.
         volume: Location,
         /// GiB.
         size: u64,
@@ -117,16 +113,13 @@ pub enum VolumeJob {
     },
     /// Make it as it was in a snapshot.
     Revert {
-        /// The volume.
         volume: Location,
         /// Its image begins with a LUKS header.
         is_encrypted: bool,
-        /// The snapshot.
         snapshot: String,
     },
     /// Make it what a backup has; make it first if it is not there.
     Restore {
-        /// The volume.
         volume: Location,
         /// GiB.
         size: u64,
@@ -145,33 +138,18 @@ pub enum VolumeJob {
         staging_id: String,
     },
     /// Remove it with its snapshots. Volumes that were made of it stay whole.
-    Delete {
-        /// The volume.
-        volume: Location,
-    },
+    Delete { volume: Location },
     /// Take a snapshot.
-    Snapshot {
-        /// The volume.
-        volume: Location,
-        /// The snapshot.
-        snapshot: String,
-    },
+    Snapshot { volume: Location, snapshot: String },
     /// Remove a snapshot. Volumes that were made of it stay whole.
-    Unsnapshot {
-        /// The volume.
-        volume: Location,
-        /// The snapshot.
-        snapshot: String,
-    },
+    Unsnapshot { volume: Location, snapshot: String },
     /// Leave a volume's iSCSI target with exactly these logins; remove it if there are none.
     Export {
         /// The volume's id.
         volume: String,
-        /// Its image.
         image: Location,
         /// The pool of the gateways. Its user may open the image.
         pool: CephPool,
-        /// The logins.
         logins: Vec<Login>,
     },
     /// Make the image that a volume moves to.
@@ -191,7 +169,6 @@ pub enum VolumeJob {
     },
     /// Make an image of the same pool a volume's.
     Manage {
-        /// The volume.
         volume: Location,
         /// The image's name so far.
         found_as: String,
@@ -202,7 +179,6 @@ pub enum VolumeJob {
     },
     /// Make a snapshot of its image one of the volume.
     ManageSnapshot {
-        /// The volume.
         volume: Location,
         /// The snapshot's name so far.
         found_as: String,

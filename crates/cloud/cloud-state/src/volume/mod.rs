@@ -1,7 +1,5 @@
 //! The volume service's records and orders, and the counters and statuses that follow from them.
 
-#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
-
 mod encryption;
 mod exports;
 mod found;

@@ -170,14 +170,12 @@ pub enum Origin {
     Image(String),
     /// An image whose file must be unpacked.
     Packed {
-        /// The image.
         image: String,
         /// The format of its file.
         format: String,
     },
     /// A snapshot, by its id, of a volume.
     Snapshot {
-        /// The snapshot.
         snapshot: String,
         /// The volume that it is of.
         volume: String,
@@ -224,7 +222,6 @@ pub enum Task {
     Delete,
 }
 
-/// A volume.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Volume {
     pub id: String,
@@ -240,7 +237,6 @@ pub struct Volume {
     pub since: Timestamp,
     /// Why it does not go on, or did not succeed.
     pub why: Option<String>,
-    /// Id of its type.
     #[serde(rename = "kind")]
     pub volume_type_id: String,
     #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
@@ -309,7 +305,6 @@ pub struct Snapshot {
     pub description: Option<String>,
     /// GiB.
     pub size: u64,
-    /// Id of the volume's type.
     #[serde(rename = "kind")]
     pub volume_type_id: String,
     pub status: CopyStatus,
@@ -404,7 +399,6 @@ pub struct Transfer {
     pub created: Timestamp,
 }
 
-/// A type of volumes.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct VolumeType {
     pub id: String,

@@ -15,7 +15,6 @@ pub(crate) struct Run {
     pub uses: u64,
 }
 impl Run {
-    /// Zeroes.
     pub fn zeroes(length: u64) -> Run {
         Run { length, source: Source::Zeroes, uses: 0 }
     }

@@ -12,7 +12,6 @@ use types::Utime;
 const SUM: &str = "derived/sum";
 const ODD: &str = "derived/odd/";
 
-/// See the module's documentation.
 pub struct Deriving(pub Counters);
 
 impl Machine for Deriving {

@@ -126,7 +126,6 @@ pub enum Output<E> {
     /// Hold a view of the store, as it is now, under this number; [`Input::Viewed`] follows. There is one at
     /// a time.
     OpenView(u64),
-    /// Close the view.
     CloseView,
     /// Send the piece of the view that begins there ([`crate::Packer`]) to a member; lost without a session.
     SendPart(String, PartRequest),
@@ -171,7 +170,6 @@ enum Work<C, E> {
     Write(Write),
 }
 
-/// See the module's documentation.
 pub struct Member<M: Machine> {
     cfg: MemberConfig,
     machine: M,
@@ -260,7 +258,6 @@ impl<M: Machine> Member<M> {
     pub fn machine_mut(&mut self) -> &mut M {
         &mut self.machine
     }
-    /// Its name.
     pub fn name(&self) -> &str {
         &self.cfg.name
     }

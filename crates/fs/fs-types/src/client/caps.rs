@@ -145,7 +145,6 @@ payload!(MClientQuota = CLIENT_QUOTA, "client_quota");
 /// A client has dropped these caps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MClientCapRelease {
-    /// The caps.
     pub caps: Vec<CapRelease>,
     /// Their next holder needs this OSD map.
     pub osd_epoch_barrier: Epoch,
@@ -172,14 +171,12 @@ impl Payload for MClientCapRelease {
 ///
 /// The header's `tid` numbers a flush, and its acknowledgment repeats it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct MClientCaps {
     /// What it says.
     pub op: CapOp,
     pub ino: Ino,
     /// The inode's realm.
     pub realm: Ino,
-    /// The cap's id.
     pub cap_id: u64,
     /// The number of this grant, or of the last that the client saw.
     pub seq: u32,

@@ -14,7 +14,6 @@ use types::SnapId;
 pub struct CapReconnect {
     /// The inode.
     pub ino: Ino,
-    /// The cap's id.
     pub cap_id: u64,
     /// What the client wants.
     pub wanted: Caps,
@@ -92,9 +91,7 @@ record! {
 /// All that a client holds, or a part of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MClientReconnect {
-    /// Its caps.
     pub caps: Vec<CapReconnect>,
-    /// Its realms.
     pub realms: Vec<RealmReconnect>,
     /// Another part follows.
     pub more: bool,

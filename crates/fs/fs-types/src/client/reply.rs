@@ -182,7 +182,6 @@ pub struct DentryTrace {
     pub dir: InodeStat,
     /// The fragment that holds the name.
     pub dir_stat: DirStat,
-    /// The name.
     pub name: Bytes,
     /// How long it may be cached.
     pub lease: Lease,
@@ -256,7 +255,6 @@ impl Decode for Lease {
 
 /// An inode as a client gets it. Fields without a comment are those of [`Inode`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct InodeStat {
     pub ino: Ino,
     /// The snapshot in which it is seen, or the head.
@@ -464,7 +462,6 @@ record! {
 pub struct Listing {
     /// The fragment that was listed.
     pub dir_stat: DirStat,
-    /// Its flags.
     pub flags: ListingFlags,
     /// The names.
     pub entries: Vec<DirEntry>,

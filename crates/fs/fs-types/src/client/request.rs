@@ -110,7 +110,6 @@ pub struct MClientRequest {
     pub oldest_client_tid: u64,
     /// The client's MDS map.
     pub mdsmap_epoch: Epoch,
-    /// Its flags.
     pub flags: RequestFlags,
     /// How often it was sent before.
     pub num_retry: u32,

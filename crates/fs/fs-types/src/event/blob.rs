@@ -85,7 +85,6 @@ record! {
 /// A name with the inode that lives in it; or, with an empty name, a base inode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FullBit {
-    /// The name.
     pub name: Bytes,
     /// The first snapshot that sees it.
     pub first: SnapId,
@@ -93,7 +92,6 @@ pub struct FullBit {
     pub last: SnapId,
     /// The name's version.
     pub version: u64,
-    /// The inode.
     pub record: InodeRecord,
     /// What a replay must still do.
     pub state: FullBitState,

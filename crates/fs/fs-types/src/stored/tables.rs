@@ -70,7 +70,6 @@ impl SnapTable {
 /// A session (`session_info_t`). Its omap key is the client's name, such as `client.4123`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionRecord {
-    /// The client.
     pub inst: ClientInst,
     /// The changes that it may send again, each with the inode that it created, or none.
     pub completed_requests: BTreeMap<u64, Ino>,
@@ -174,7 +173,6 @@ impl Decode for SnapState {
 
 /// What the prepare in a [`crate::event::TableServer`] asks of the table of snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum SnapMutation {
     /// A new snapshot, which takes the next id.
     Create { ino: Ino, name: Bytes, stamp: Utime },

@@ -41,7 +41,6 @@ pub struct Counter {
     pub about: &'static str,
     /// False for a gauge.
     pub only_grows: bool,
-    /// Its value.
     pub value: u64,
 }
 

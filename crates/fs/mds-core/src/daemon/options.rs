@@ -12,7 +12,6 @@ pub struct Options {
     pub beacon_grace: Duration,
     /// `mds_join_fs`: the file system that it prefers; empty for none.
     pub join_fs: String,
-    /// The rank's.
     pub rank: Settings,
 }
 

@@ -14,7 +14,6 @@ pub(super) const WRITE: u8 = 2;
 
 /// A command's parameters, and the store that it works on.
 pub struct Admin<'a> {
-    /// The store.
     pub store: &'a Store,
     /// Its master key.
     pub master: &'a Vault,

@@ -48,7 +48,6 @@ pub type RandomSeed = [u8; 512];
 pub struct Document {
     /// Its `Content-Type`.
     pub content_type: &'static str,
-    /// Its body.
     pub body: Vec<u8>,
 }
 

@@ -15,7 +15,6 @@ pub(super) const REPLY: u32 = 1;
 /// An interface, with its place on the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The interface.
     pub interface: Interface,
     /// The host's end.
     pub outer: String,

@@ -24,7 +24,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A load balancer. It has only those items that are administratively up.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Balancer {
-    /// Its id.
     pub id: String,
     /// Grows with each change, and with each move.
     pub revision: u64,
@@ -33,13 +32,9 @@ pub struct Balancer {
     /// The first has the virtual address, the others lead to members. Without any the balancer is withdrawn:
     /// the host removes it and reports the revision, and only then does another host get it.
     pub interfaces: Vec<Interface>,
-    /// Its listeners.
     pub listeners: Vec<Item<Listener>>,
-    /// Its pools.
     pub pools: Vec<Item<Pool>>,
-    /// Their members.
     pub members: Vec<Item<Member>>,
-    /// Their monitors.
     pub monitors: Vec<Item<Monitor>>,
     /// The L7 policies of listeners.
     pub policies: Vec<Item<Policy>>,
@@ -50,11 +45,9 @@ pub struct Balancer {
 /// A part of a balancer.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Item<T> {
-    /// Its id.
     pub id: String,
     /// The id of the item or balancer that it belongs to.
     pub parent: String,
-    /// Its settings.
     pub settings: T,
 }
 

@@ -1,8 +1,6 @@
 //! The settings of a balancer's parts. The cloud stores them in the same form, so a change needs a format
 //! level.
 
-#![allow(missing_docs, reason = "a field has a comment where Octavia's name does not say enough")]
-
 use core::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};

@@ -49,7 +49,6 @@ struct Known {
     stats: BTreeMap<String, Stats>,
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Namespace {
     name: String,

@@ -42,7 +42,6 @@ impl Drop for Task {
     }
 }
 
-/// See the module's documentation.
 pub struct Probes {
     shared: Rc<Shared>,
     /// By the members' ids.

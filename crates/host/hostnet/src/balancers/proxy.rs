@@ -22,7 +22,6 @@ const NOBODY: u32 = 65_534;
 /// Commands in one line, which must fit into HAProxy's buffer.
 const COMMANDS_MAX: usize = 50;
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct Proxy {
     /// The configuration in force, or that there is no process. `None`: that is not known.

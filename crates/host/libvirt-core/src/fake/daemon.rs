@@ -34,7 +34,6 @@ const VNC_PORT: i32 = 5900;
 /// A machine as it really is, for tests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
-    /// Its state.
     pub state: State,
     /// The disks that its guest has open, each with the last size that a guest was told of.
     pub disks: BTreeMap<String, Option<u64>>,
@@ -86,7 +85,6 @@ struct Live {
     unknown_pivots: BTreeMap<String, String>,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub(super) struct Daemon {
     guests: BTreeMap<Uuid, Guest>,

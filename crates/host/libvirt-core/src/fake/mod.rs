@@ -55,7 +55,6 @@ enum Due {
     Guest(Act),
 }
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub struct Fake {
     jobs: Jobs,

@@ -58,7 +58,6 @@ enum Connection {
     Open,
 }
 
-/// See the module's documentation.
 pub struct Jobs {
     driver: String,
     timeouts: JobTimeouts,

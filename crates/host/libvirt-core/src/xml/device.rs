@@ -81,7 +81,6 @@ pub struct Interface {
 /// Something to plug in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Device {
-    /// A disk.
     Disk(Disk),
     /// A network card.
     Interface(Interface),
@@ -116,7 +115,6 @@ impl fmt::Display for DeviceName {
 }
 
 impl Device {
-    /// Its name.
     pub fn name(&self) -> DeviceName {
         match self {
             Device::Disk(d) => DeviceName::Disk(d.target.clone()),

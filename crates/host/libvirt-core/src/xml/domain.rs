@@ -6,7 +6,6 @@ use super::{Disk, Element, Interface, Listen, NovaMetadata, cpu, machine};
 use host_state::hardware::{Hardware, Topology};
 use uuid::Uuid;
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Domain {
     /// Its name on the host: `instance-0000000f`.

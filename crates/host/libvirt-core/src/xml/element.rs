@@ -31,7 +31,6 @@ pub enum BadXml {
 pub struct Element {
     /// Its name, with the prefix of its namespace.
     pub name: String,
-    /// Its attributes.
     pub attributes: Vec<(String, String)>,
     /// Its own text.
     pub text: String,

@@ -6,7 +6,6 @@ use uuid::Uuid;
 
 const NAMESPACE: &str = "http://openstack.org/xmlns/libvirt/nova/1.1";
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NovaMetadata {
     /// The version of who made the server.
@@ -23,14 +22,11 @@ pub struct NovaMetadata {
     pub project: (String, String),
     /// The image that its root disk began as.
     pub image: Option<Uuid>,
-    /// Its ports.
     pub ports: Vec<Port>,
 }
 
-/// A flavor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flavor {
-    /// Its name.
     pub name: String,
     /// Memory in MiB.
     pub memory_mib: u64,
@@ -49,7 +45,6 @@ pub struct Flavor {
 pub struct Port {
     /// Its id.
     pub uuid: Uuid,
-    /// Its addresses.
     pub addresses: Vec<core::net::IpAddr>,
 }
 

@@ -2,7 +2,6 @@
 
 use super::{BadXml, DeviceName, Element, Vnc};
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedDomain {
     /// Disks and network cards.

@@ -4,7 +4,6 @@ use crate::deferred::DeferredCommand;
 use crate::{Cluster, Manager, ManagerEffects};
 use command::{Answer, CommandRequest};
 
-/// See the module's documentation.
 #[derive(Clone, Copy)]
 pub enum Run {
     /// Only reads.

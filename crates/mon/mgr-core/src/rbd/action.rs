@@ -1,6 +1,5 @@
 //! [`Action`]: the kinds of work that a task can be.
 
-/// See the module's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Copies to a clone what it shares with its parent.

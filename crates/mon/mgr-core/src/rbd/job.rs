@@ -20,13 +20,10 @@ pub struct JobId(pub u64);
 /// A pool's namespace; the default one is empty.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PoolNamespace {
-    /// The pool.
     pub pool: PoolId,
-    /// The namespace.
     pub namespace: String,
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
     /// Reads what is kept in a pool: [`Done::Pool`].
@@ -39,9 +36,7 @@ pub enum Job {
     Keep {
         /// Where the object is.
         at: PoolNamespace,
-        /// The object.
         object: &'static str,
-        /// The key.
         key: String,
         /// `None` removes it.
         value: Option<String>,
@@ -95,7 +90,6 @@ pub struct PoolContents {
 
 /// An image that is mirrored by snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct Mirrored {
     pub namespace: String,
     pub id: String,
@@ -106,7 +100,6 @@ pub struct Mirrored {
 /// An image as it was found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImageInfo {
-    /// Its id.
     pub id: String,
     /// It is a clone.
     pub has_parent: bool,

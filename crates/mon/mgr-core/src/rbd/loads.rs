@@ -87,7 +87,6 @@ struct Names {
     by_id: BTreeMap<String, String>,
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub(super) struct Loads {
     active: BTreeMap<Scope, ActiveQuery>,

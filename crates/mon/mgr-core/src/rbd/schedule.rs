@@ -117,7 +117,6 @@ fn offset(zone: &str) -> Option<(u64, String)> {
     Some((from_utc, format!("{sign}{hours:02}:{minutes:02}")))
 }
 
-/// See the module's documentation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Schedule {
     /// Intervals in minutes.

@@ -60,7 +60,6 @@ pub(super) enum Purpose {
     Names(PoolNamespace),
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub struct Support {
     next_job: u64,

@@ -73,7 +73,6 @@ pub(super) enum State {
     Ends(Option<String>),
 }
 
-/// One task.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Task {
     pub id: String,
@@ -147,7 +146,6 @@ impl Task {
     }
 }
 
-/// See the module's documentation.
 #[derive(Default)]
 pub(super) struct Tasks {
     all: BTreeMap<String, Task>,

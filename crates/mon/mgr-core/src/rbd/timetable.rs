@@ -9,7 +9,6 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{PoolId, Utime};
 
-/// See the module's documentation.
 #[derive(Default)]
 pub(super) struct Timetable {
     levels: BTreeMap<Level, Schedule>,

@@ -11,7 +11,6 @@ use replica::Batch;
 /// Below this many the next batch is reserved.
 const LOW: u64 = 1024;
 
-/// See the module's documentation.
 #[derive(Clone, Debug)]
 pub struct Ids {
     /// The monitor's name, for which ranges are committed.

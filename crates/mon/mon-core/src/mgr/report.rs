@@ -17,7 +17,6 @@ pub(crate) const REPORT_MAX: usize = 8 << 20;
 const DETAIL_MAX: usize = 1000;
 const EVENTS_MAX: usize = 1000;
 
-/// One report.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
     /// Sums.

@@ -22,7 +22,6 @@ const REPORT_KEY: &str = "mgr/report";
 
 /// The committed state.
 pub struct State {
-    /// The map.
     pub map: MgrMap,
     /// The role is external managers'.
     pub external: bool,

@@ -105,7 +105,6 @@ pub(crate) struct Timing {
     pub allowed: f64,
 }
 
-/// See the module's documentation.
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     number: u64,

@@ -19,7 +19,6 @@ pub(super) const RETIRED_KEY: &str = "monmap/retired";
 
 /// The committed state.
 pub struct State {
-    /// The map.
     pub map: MonMap,
     /// What monitors say about themselves, by name.
     pub metadata: Table<Texts>,

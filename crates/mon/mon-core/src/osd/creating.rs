@@ -12,7 +12,6 @@ use types::pgstat::{PgHistory, PgShard};
 use types::pool::PgPool;
 use types::{Epoch, OsdId, PgId, ShardId, Utime};
 
-/// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Creating {
     /// Epoch of creation.

@@ -41,7 +41,6 @@ pub(super) fn full_key(epoch: u32) -> String {
     num_key(FULL, epoch.into())
 }
 
-/// See the module's documentation.
 pub struct History {
     /// First epoch that it goes back to.
     pub first: u32,

@@ -66,7 +66,6 @@ pub struct Entry {
     pub answer: Vec<String>,
 }
 
-/// A file.
 pub struct File {
     pub path: PathBuf,
     pub entries: Vec<Entry>,
@@ -134,7 +133,6 @@ fn read(path: &Path) -> Vec<Entry> {
     entries
 }
 
-/// An answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     pub ret: i32,

@@ -410,7 +410,6 @@ async fn forget(repository: &Repository, backups: &[String], cluster: Option<&st
     Ok(say::line(&format!("{} backups are forgotten", ids.len()))?)
 }
 
-/// Runs the command.
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

@@ -77,7 +77,6 @@ struct Add {
     ca_file: Option<PathBuf>,
 }
 
-/// Runs the command.
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

@@ -167,7 +167,6 @@ async fn run_now(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Runs the command.
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

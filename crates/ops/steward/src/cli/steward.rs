@@ -87,7 +87,6 @@ async fn configure(cluster: &ClusterArgs, entries: BTreeMap<String, String>) -> 
     Ok(())
 }
 
-/// Runs the command.
 pub fn main(args: Args) -> anyhow::Result<()> {
     runtime::block_on(run(args))
 }

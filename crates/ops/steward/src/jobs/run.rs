@@ -9,7 +9,6 @@ use steward_core::{LOCAL_STORE, Outcome, Schedule, Settings, StoreSettings};
 /// The failures that a run's summary names.
 const NAMED_MAX: usize = 3;
 
-/// One run.
 pub struct Run {
     /// Of its schedule.
     pub name: String,

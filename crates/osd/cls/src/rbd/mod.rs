@@ -32,7 +32,6 @@ const fn wo(name: &'static str, func: crate::MethodFn) -> Method {
     Method::w(name, func)
 }
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "rbd",
     methods: &[

@@ -18,7 +18,6 @@ pub use shard::LAYOUT;
 
 use crate::{Class, Method};
 
-/// The class.
 pub const CLASS: Class = Class {
     name: "s3",
     methods: &[

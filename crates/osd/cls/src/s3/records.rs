@@ -50,7 +50,6 @@ pub mod table {
     pub const NULLS: u8 = b'n';
     /// Multipart uploads.
     pub const UPLOADS: u8 = b'u';
-    /// Their parts.
     pub const PARTS: u8 = b'p';
     /// Garbage and leases.
     pub const TASKS: u8 = b't';

@@ -15,7 +15,6 @@ use types::{AddrVec, EntityName, EntityType, OsdId};
 pub struct Login {
     /// Its number.
     pub osd: OsdId,
-    /// Its key.
     pub key: CryptoKey,
     /// The connection modes that it offers.
     pub modes: Modes,

@@ -24,7 +24,6 @@ pub enum ExportError {
     /// One object cannot be read.
     #[error("object {oid} is damaged: {why}")]
     Damaged {
-        /// The object.
         oid: HObject,
         /// What the store said.
         why: String,

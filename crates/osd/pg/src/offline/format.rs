@@ -231,7 +231,6 @@ impl<R: Read> ExportReader<R> {
         Ok(ExportReader { frames, log_head: header.info.log_tail, header, object: None })
     }
 
-    /// The header.
     pub fn header(&self) -> &Header {
         &self.header
     }

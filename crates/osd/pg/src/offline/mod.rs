@@ -26,13 +26,11 @@ use types::{Epoch, Fsid, HObject, OsdId, SnapId, SpgId};
 pub struct StoredPg {
     /// The map epoch that it had taken in.
     pub epoch: Epoch,
-    /// Its info.
     pub info: PgInfo,
     /// Its placement in that epoch.
     pub placement: Placement,
     /// Its past intervals.
     pub past: Vec<PastInterval>,
-    /// Its log.
     pub log: PgLog,
     /// The objects that it lacks.
     pub missing: Missing,

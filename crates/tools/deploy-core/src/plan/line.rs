@@ -6,7 +6,6 @@ use crate::facts::Host;
 use crate::failure::Failure;
 use crate::path_info::{PathInfo, PathKind, redividing};
 
-/// See the module's documentation.
 pub(super) struct Line<'a> {
     disks: &'a Disks,
     path_info: PathInfo,

@@ -36,7 +36,6 @@ pub struct Entry {
 /// A partition to make: its purpose, its lasting name, and its place.
 pub type NewPartition<'a> = (Purpose, &'a str, Extent);
 
-/// See the module's documentation.
 pub struct Device {
     /// Its node.
     pub path: String,

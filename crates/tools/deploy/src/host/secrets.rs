@@ -9,7 +9,6 @@ use deploy_core::disks::Record;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// See the module's documentation.
 pub struct Secrets {
     /// The OSD's own key.
     pub cephx: String,

@@ -11,11 +11,9 @@ pub const HEAD: &str = "-";
 /// An image or snapshot, as the kernel names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImageSpec {
-    /// Pool.
     pub pool: String,
     /// Namespace; empty for none.
     pub namespace: String,
-    /// Image.
     pub image: String,
     /// Snapshot, or [`HEAD`].
     pub snap: String,

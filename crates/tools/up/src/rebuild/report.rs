@@ -14,7 +14,6 @@ use types::osdmap::OsdMap;
 /// Damaged copies that are listed one by one.
 const DAMAGED_MAX: usize = 20;
 
-/// See the module's documentation.
 pub struct Report<'a> {
     pub history: &'a History,
     pub rebuilt: &'a Rebuilt,
@@ -39,7 +38,6 @@ fn plural(n: usize, what: &str) -> String {
 }
 
 impl Report<'_> {
-    /// Prints it.
     pub fn print(&self) -> anyhow::Result<()> {
         for line in self.lines() {
             say::line(&line)?;

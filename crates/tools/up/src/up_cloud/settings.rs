@@ -88,7 +88,6 @@ pub struct MemberAddresses {
     pub peer: SocketAddr,
 }
 
-/// See the module's documentation.
 #[derive(Serialize, Deserialize, Debug)]
 pub struct Settings {
     /// The address of the services.
@@ -101,7 +100,6 @@ pub struct Settings {
     pub tag: String,
     /// The external network, with this machine's address in it.
     pub public: Ipv4Net,
-    /// The hypervisor.
     pub hypervisor: Hypervisor,
     /// Guests run by KVM; else they are emulated.
     pub kvm: bool,

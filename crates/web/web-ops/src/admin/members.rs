@@ -12,7 +12,6 @@ pub const URL: &str = "/dashboard/admin/members";
 /// A member of the cloud.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// Its name.
     pub name: String,
     /// Its role, as `loligo cloud member list` prints it.
     pub role: &'static str,

@@ -48,7 +48,6 @@ impl Operation {
     }
 }
 
-/// See the module's documentation.
 pub struct Resource {
     pub title: &'static str,
     /// Singular and plural, within a sentence.

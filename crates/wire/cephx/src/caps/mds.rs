@@ -8,7 +8,6 @@ use super::text::{CapError, Cursor, Network, admits, fmt_list, quote};
 use std::fmt;
 use types::EntityAddr;
 
-/// One grant.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MdsGrant {
     /// `*`: everything, also administration.
@@ -49,7 +48,6 @@ impl MdsGrant {
 /// A parsed metadata server capability.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MdsCap {
-    /// Its grants.
     pub grants: Vec<MdsGrant>,
 }
 

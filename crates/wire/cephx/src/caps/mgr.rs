@@ -6,7 +6,6 @@ use super::text::{ANY, CapError, Cursor, Network, R, W, admits, fmt_list, fmt_rw
 use std::fmt;
 use types::EntityAddr;
 
-/// One grant.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MgrGrant {
     /// `service X`.
@@ -79,7 +78,6 @@ impl MgrGrant {
 /// A parsed manager capability.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MgrCap {
-    /// Its grants.
     pub grants: Vec<MgrGrant>,
 }
 

@@ -77,7 +77,6 @@ pub enum OsdSpec {
     Rwx(u8),
     /// `class NAME [METHOD]`, whether or not the class is on the list of allowed ones.
     Class {
-        /// Class.
         class: String,
         /// Method; empty for all of them.
         method: String,
@@ -92,7 +91,6 @@ impl OsdSpec {
     }
 }
 
-/// One grant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OsdGrant {
     /// `allow ...`.
@@ -106,7 +104,6 @@ pub enum OsdGrant {
     },
     /// `profile NAME [pool=X [namespace=Y]]`; an unknown one grants nothing.
     Profile {
-        /// Name.
         name: String,
         /// Pool and namespace.
         matches: OsdMatch,
@@ -118,9 +115,7 @@ pub enum OsdGrant {
 /// One class call of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassCall<'a> {
-    /// Class.
     pub class: &'a str,
-    /// Method.
     pub method: &'a str,
     /// The method reads.
     pub read: bool,
@@ -232,7 +227,6 @@ impl OsdGrant {
 /// A parsed OSD capability.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct OsdCap {
-    /// Its grants.
     pub grants: Vec<OsdGrant>,
 }
 

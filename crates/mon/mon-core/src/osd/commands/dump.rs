@@ -169,7 +169,6 @@ pub(crate) fn osd_json(m: &OsdMap, o: OsdId) -> Value {
     })
 }
 
-/// The line of an OSD.
 pub(crate) fn osd_line(m: &OsdMap, o: OsdId) -> String {
     let i = m.info(o).copied().unwrap_or_default();
     let mut s = format!(
